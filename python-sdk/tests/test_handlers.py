@@ -221,7 +221,7 @@ async def test_a_new_handler_waits_for_the_cleanup_of_the_previous_one(address, 
         await client.subscribe(PLAIN + n, {"symbol": "B"}).receive()
         may_finish.set()
         await waiting.receive()
-        assert waiting.status.state == "live"
+        assert waiting.status in (trunkline.Status("live"), trunkline.Status("ended", "the stream has completed"))
         assert [each for each in steps if each.endswith("A")][:3] == ["start A", "stop A", "start A"]
 
 

@@ -294,7 +294,8 @@ def test_a_subscriber_cannot_replace_a_bound_keyword():
 
     assert call(functools.partial(named, tenant="acme"), Query("A")) == ("A", "acme")
     assert call(functools.partial(named, tenant="acme"), {"query": Query("A")}) == ("A", "acme")
-    assert call(functools.partial(named, tenant="acme"), {"symbol": "A", "tenant": "other"}) == ("A", "acme")
+    with pytest.raises(TrunklineError, match="PARAMS_INVALID: the param 'tenant'"):
+        call(functools.partial(named, tenant="acme"), {"symbol": "A", "tenant": "other"})
     with pytest.raises(TrunklineError, match=r"PARAMS_INVALID: .* symbol: is missing"):
         call(functools.partial(named, tenant="acme"), {"query": Query("A"), "tenant": "other"})
     for function in (lambda month, tenant: tenant, loose):

@@ -296,6 +296,51 @@ class Crate(Generic[T]):
     item: T
 
 
+class Trimmed(User):
+    @model_validator(mode="before")
+    @classmethod
+    def rename(cls, data, info):
+        return {name.strip(): value for name, value in data.items()}
+
+
+class Wrapped(User):
+    @model_validator(mode="wrap")
+    @classmethod
+    def rename(cls, data, handler):
+        data.pop("old", None)
+        return handler(data)
+
+
+class Constructed(User):
+    def __init__(self, old=None, **fields):
+        super().__init__(**fields)
+
+
+@dataclass
+class Plain:
+    user_name: str
+
+
+@dataclass
+class StoredPlain(Plain):
+    secret: str
+
+
+class Team(BaseModel):
+    lead: User | None = None
+    others: Sequence[Plain | Row] = ()
+    by_name: dict[str, User] = {}
+
+
+class Custom(BaseModel):
+    lead: User
+    any_user: pydantic.SerializeAsAny[User]
+
+    @pydantic.field_serializer("lead")
+    def link(self, lead):
+        return {"href": lead.user_name}
+
+
 SHORT, FULL = {"user_name": "ada"}, {"user_name": "ada", "secret": "x"}
 
 
@@ -317,8 +362,20 @@ SHORT, FULL = {"user_name": "ada"}, {"user_name": "ada", "secret": "x"}
         (Box[User], Box[User](item=Stored()), {"item": SHORT}),
         (RootModel[list[User]], [Stored()], [SHORT]),
         (Tree, {"children": [{"kind": "tree", "secret": "x"}]}, {"children": [{"kind": "tree"}]}),
+        (
+            Team,
+            Team(lead=Stored(), others=[StoredPlain("ada", "x"), FULL], by_name={"a": Stored()}),
+            {"lead": SHORT, "others": [SHORT, SHORT], "by_name": {"a": SHORT}},
+        ),
+        (Box[User], Box[User].model_construct(item=FULL), {"item": SHORT}),
+        (Box[User | Plain], Box[User | Plain](item=Stored()), {"item": SHORT}),
+        (Box[User], Box[Stored](item=Stored()), {"item": SHORT}),
+        (RootModel[list[User]], RootModel[list[User]].model_construct([FULL]), [SHORT]),
+        (Custom, Custom(lead=Stored(), any_user=Stored()), {"lead": {"href": "ada"}, "any_user": FULL}),
+        (Box[pydantic.JsonValue], {"item": [{"a": [FULL]}]}, {"item": [{"a": [FULL]}]}),
     ],
 )
+@pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
 def test_fields_beyond_the_return_type(caplog, case):
     check_response(caplog, *case)
 
@@ -332,6 +389,13 @@ def test_fields_beyond_the_return_type(caplog, case):
         (Camel, SHORT, "user_name"),
         (list[Aliased], [{"n": 1}, {"size": 1}, {"page": {"size": 1}}], None),
         (Migrated, {"old": "ada"}, None),
+        (Trimmed, {" user_name": "ada"}, None),
+        (Trimmed, FULL, "secret"),
+        (Wrapped, {"old": "ada"}, None),
+        (Wrapped, FULL, "secret"),
+        (Constructed, {"old": "ada", **SHORT}, None),
+        (Constructed, FULL, "secret"),
+        (Box[Sequence[User]], {"item": [FULL]}, "secret"),
         (Box[Row], {"item": FULL}, "secret"),
         (Box[dict[str, tuple[User, ...]]], {"item": {"a": [SHORT, FULL]}}, "secret"),
         (RootModel[list[User]], [FULL], "secret"),
@@ -339,5 +403,5 @@ def test_fields_beyond_the_return_type(caplog, case):
         (Tree, {"children": [{"kind": "tree", "secret": "x"}]}, "secret"),
     ],
 )
-def test_ignored_params(caplog, case):
+def test_undeclared_params(caplog, case):
     check_params(caplog, *case)

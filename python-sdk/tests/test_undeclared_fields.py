@@ -1,17 +1,17 @@
-"""Params that a model ignores, and fields beyond a return type."""
+"""Params that a model does not declare, and fields beyond a return type."""
 
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import date
-from typing import Annotated, Any, Generic, Literal, NamedTuple, TypedDict, TypeVar
+from typing import Annotated, Any, ClassVar, Generic, Literal, NamedTuple, TypedDict, TypeVar
 
 import pytest
-from support import PLAIN, in_loop
+from support import KEYED, PLAIN, in_loop, until
 
 import trunkline
-from trunkline import Request, Response, TrunklineError
+from trunkline import ProvidedTable, Request, Response, TrunklineError
 from trunkline._content import encode_body
 from trunkline._handlers import Handler
 from trunkline._params import encode_params
@@ -57,36 +57,64 @@ class Right(Left):
     pass
 
 
+class Users(list[T]):
+    pass
+
+
+class Row(NamedTuple):
+    name: str
+    secret: str
+
+
+class Name(NamedTuple):
+    name: str
+
+
+@dataclass
+class Team:
+    lead: "Missing"  # noqa: F821
+
+
+@dataclass
+class Tolerant:
+    __pydantic_config__: ClassVar = {"extra": "allow"}
+    name: str
+
+
+Nested = User | list["Nested"]
+Lists = int | list["Lists"]
+Maps = int | dict[str, "Maps"]
 ADA, SHORT, FULL = Stored("ada", "x"), {"name": "ada"}, {"name": "ada", "secret": "x"}
 
 
-def handlers(**annotations):
+def handler_with(**annotations):
     def function(value=None):
         return value
 
     function.__annotations__ = annotations
-    return [Handler(range(1, 2), function, raw=False, is_strict=each) for each in (False, True)]
+    return Handler(range(1, 2), function, raw=False)
+
+
+def body_of(value):
+    return encode_body(value.body if isinstance(value, Response) else value)[1]
 
 
 def check_response(caplog, hint, value, expected):
-    lenient, strict = (each.undeclared for each in handlers(**{"return": hint}))
-    whole = encode_body(value)
-    assert json.loads(encode_body(strict.check_response(1, value, is_yielded=False))[1]) == expected
-    for _ in range(2):
-        assert encode_body(lenient.check_response(1, value, is_yielded=False)) == whole
-    assert ["'secret' is sent" in each for each in caplog.messages] == [True] * (json.loads(whole[1]) != expected)
+    whole = body_of(value)
+    assert json.loads(body_of(handler_with(**{"return": hint}).undeclared.returned(value))) == expected
+    assert json.loads(body_of(handler_with(**{"return": AsyncIterator[hint]}).undeclared.yielded(value))) == expected
+    assert json.loads(body_of(handler_with(value=ProvidedTable[hint]).undeclared.row(value))) == expected
+    assert (body_of(value), caplog.messages) == (whole, [])
 
 
-def check_params(caplog, hint, value, ignored):
-    lenient, strict = handlers(value=hint)
-    request = Request(1, encode_params({"value": value}))
-    assert lenient.bind(request)() == lenient.bind(request)()
-    assert [f"{ignored!r} is ignored" in each for each in caplog.messages] == [True] * bool(ignored)
-    if ignored:
-        with pytest.raises(TrunklineError, match=f"PARAMS_INVALID: the param {ignored!r}"):
-            strict.bind(request)
+def check_params(caplog, hint, value, undeclared):
+    handler, request = handler_with(value=hint), Request(1, encode_params({"value": value}))
+    if undeclared:
+        with pytest.raises(TrunklineError, match=f"PARAMS_INVALID: the param {undeclared!r}"):
+            handler.bind(request)
     else:
-        strict.bind(request)
+        handler.bind(request)
+    assert caplog.messages == []
 
 
 @pytest.mark.parametrize(
@@ -110,6 +138,30 @@ def check_params(caplog, hint, value, ignored):
         (User, date(2030, 1, 2), "2030-01-02"),
         (Any, ADA, FULL),
         (None, ADA, FULL),
+        (Users[User], [ADA], [SHORT]),
+        (Nested, [[[[ADA]]]], [[[[SHORT]]]]),
+        (Name, Row("ada", "x"), ["ada"]),
+        (tuple[User], (ADA, ADA), [SHORT, SHORT]),
+        (Nested, 1, 1),
+        (Lists, [{"a": 1}, ADA, 1], [{"a": 1}, FULL, 1]),
+        (Page[Lists], Page([[1, {"a": 1}]]), {"items": [[1, {"a": 1}]], "next": None}),
+        (Page[Maps], Page([{"a": [1]}]), {"items": [{"a": [1]}], "next": None}),
+        (tuple[int, *tuple[User, ...]], (1, ADA, ADA), [1, SHORT, SHORT]),
+        (Response[User], Response(ADA), SHORT),
+        (Response[User], ADA, SHORT),
+        (Response[list[User]] | None, Response([FULL]), [SHORT]),
+        (Response[User], Response(json.dumps(FULL), json=True), SHORT),
+        (Response, Response[User](ADA), SHORT),
+        (Response, Response(ADA), FULL),
+        (User | Response, Response(ADA), SHORT),
+        (User | Response, Response(FULL), FULL),
+        (User | Response, FULL, SHORT),
+        # The value has another form than its type.
+        (User, [ADA], [SHORT]),
+        (User, Row("ada", "x"), SHORT),
+        (User | int, [ADA], [SHORT]),
+        (list[User], ADA, SHORT),
+        (dict[str, User], [ADA], [SHORT]),
     ],
 )
 def test_fields_beyond_the_return_type(caplog, case):
@@ -121,13 +173,14 @@ def test_fields_beyond_the_return_type(caplog, case):
     [
         (User, FULL, "secret"),
         (User, SHORT, None),
+        (Tolerant, FULL, None),
         (dict[str, list[User | None]], {"a": [None, FULL], "b": [FULL]}, "secret"),
         (Page[Pair], {"items": [[1, FULL]]}, "secret"),
         (list[User | Stored], [FULL], None),
         (Page[Public], {"items": [{"kind": "public", "more": 1}]}, None),
     ],
 )
-def test_ignored_params(caplog, case):
+def test_undeclared_params(caplog, case):
     check_params(caplog, *case)
 
 
@@ -138,23 +191,64 @@ def test_nested_unions_take_linear_time(caplog):
     check_response(caplog, Left, value, expected)
 
 
-def test_warnings_are_escaped_and_bounded(caplog):
-    lenient, _ = handlers(value=User)
-    for number in range(2000):
-        lenient.bind(Request(1, encode_params({**SHORT, f"{number}\n\x1b%s" + "x" * 1000: 1})))
-    assert len(caplog.messages) == 32
-    assert all(each.isprintable() and len(each) < 250 for each in caplog.messages)
+def test_a_refusal_escapes_and_shortens_the_name():
+    with pytest.raises(TrunklineError) as refusal:
+        handler_with(value=User).bind(Request(1, encode_params({**SHORT, "\n\x1b%s" + "x" * 1000: 1})))
+    assert (refusal.value.message.isprintable(), len(refusal.value.message) < 250) == (True, True)
 
 
-def test_an_unresolvable_return_type_is_logged_only_with_the_option(caplog):
-    for count, handler in enumerate(handlers(**{"return": "Missing"})):
-        assert handler.undeclared.check_response(1, ADA, is_yielded=False) is ADA
-        assert caplog.text.count("cannot be resolved") == count
+def test_a_generator_may_be_annotated_with_the_type_of_its_items():
+    assert handler_with(**{"return": User}).undeclared.yielded(ADA) == SHORT
 
 
-@pytest.mark.parametrize("is_strict", [False, True])
+def test_encoded_json_without_undeclared_fields_keeps_its_text():
+    text = '{"name": 0.12345678901234567890}'
+    assert handler_with(**{"return": User}).undeclared.returned(Response(text, json=True)).body == text
+
+
+@pytest.mark.parametrize(("hint", "value"), [("Missing", ADA), ("list[Missing]", [[FULL]]), (Team, Team(ADA))])
+def test_no_fields_are_sent_for_a_type_that_cannot_be_resolved(hint, value):
+    checks = handler_with(**{"return": hint}).undeclared
+    with pytest.raises(TrunklineError, match=r"BODY_INVALID: .* cannot be resolved .*'Missing'.*TYPE_CHECKING"):
+        checks.returned(value)
+    assert checks.returned([1, "a"]) == [1, "a"]
+
+
+def test_the_type_of_a_table_needs_no_import_of_the_sdk():
+    scope = {"User": User}
+    exec("def function(table: 'ProvidedTable[User]'): pass", scope)
+    assert Handler(range(1, 2), scope["function"], raw=False, takes_table=True).undeclared.row(ADA) == SHORT
+
+
+def test_a_value_without_any_declared_field_fails_instead_of_arriving_empty():
+    with pytest.raises(TrunklineError, match="BODY_INVALID: a dict has none of the fields of User"):
+        handler_with(**{"return": User}).undeclared.returned({"data": SHORT})
+
+
+def test_the_user_that_the_dispatcher_adds_need_not_be_declared():
+    @dataclass
+    class Own:
+        user: str
+        folder: str
+
+    def bound(hint, *, is_per_user=True, **params):
+        request = Request(1, encode_params({**params, "user": "ada"}))
+        return handler_with(value=hint).bind(request, is_per_user=is_per_user)()
+
+    assert [bound(User, name="a"), bound(User | Own, name="a")] == [User("a"), User("a")]
+    assert bound(User | Own, folder="a") == Own("ada", "a")
+    with pytest.raises(TrunklineError, match="PARAMS_INVALID: the param 'user'"):
+        bound(User, is_per_user=False, name="a")
+
+
+def test_the_checks_cannot_be_switched_off(address):
+    trunkline.sync.connect(address, strict_models=True).close()
+    with pytest.raises(TrunklineError, match="OPTION_INVALID: strict_models=False is not supported: delete it"):
+        trunkline.sync.connect(address, strict_models=False)
+
+
 @in_loop
-async def test_the_option_applies_to_every_style_of_handler(address, n, caplog, is_strict):
+async def test_the_checks_apply_to_every_style_of_handler(address, n):
     def plain(user: User) -> User:
         return ADA
 
@@ -164,15 +258,46 @@ async def test_the_option_applies_to_every_style_of_handler(address, n, caplog, 
     def generator(user: User) -> Iterator[User]:
         yield ADA
 
-    async def async_generator(user: User) -> AsyncIterator[User | trunkline.Live]:
+    async def async_generator(user: User) -> AsyncIterator[Response[User] | trunkline.Live]:
         yield trunkline.Live()
-        yield ADA
+        yield Response(ADA, key="a")
 
-    async with trunkline.connect(address, strict_models=is_strict) as client:
+    async with trunkline.connect(address) as client:
         for handler in (plain, asynchronous, generator, async_generator):
             client.provide(PLAIN + n)(handler)
-            assert (await client.request(PLAIN + n, SHORT)).json() == (SHORT if is_strict else FULL)
+            assert (await client.request(PLAIN + n, SHORT)).json() == SHORT
             [result] = await asyncio.gather(client.request(PLAIN + n, FULL), return_exceptions=True)
-            assert result.code == ("PARAMS_INVALID" if is_strict else PLAIN + n)
+            assert result.code == "PARAMS_INVALID"
             client.withdraw(PLAIN + n)
-    assert caplog.text.count("'secret'") == (0 if is_strict else 8)
+
+
+@in_loop
+async def test_the_checks_apply_to_commands(start_dispatcher):
+    services = [{"code": 1, "serves": "commands", "deadline": "1m"}]
+    async with trunkline.connect(start_dispatcher(services=services).address) as client:
+
+        @client.provide(1)
+        def create(user: User) -> User:
+            return ADA
+
+        assert (await trunkline.command(client, 1, SHORT)).json() == SHORT
+        with pytest.raises(TrunklineError, match="PARAMS_INVALID"):
+            await trunkline.command(client, 1, FULL)
+
+
+@in_loop
+async def test_rows_have_only_declared_fields_and_may_be_keyed_by_others(address, n):
+    @dataclass
+    class Reading:
+        value: float
+
+    async def users(table: ProvidedTable[User | Reading]):
+        await table.replace([ADA], key=lambda row: row.secret)
+        table.set("b", FULL, tag="t")
+        table.set("c", {"value": float("nan"), "secret": "x"})
+
+    async with trunkline.connect(address) as client:
+        client.provide_table(KEYED + n)(users)
+        async with client.table(KEYED + n) as seen:
+            await until(lambda: len(seen) == 3)
+            assert seen == {"x": SHORT, "b": SHORT, "c": {"value": None}}

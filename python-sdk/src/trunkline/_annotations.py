@@ -12,7 +12,7 @@ import types
 import typing
 import uuid
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Annotated, Any
 
 from ._errors import log
 
@@ -22,6 +22,14 @@ _USUAL_NAMES = {
     **{each.__name__: each for each in (decimal.Decimal, uuid.UUID)},
     **{name: getattr(datetime, name) for name in ("datetime", "date", "time", "timedelta")},
 }
+
+
+@dataclasses.dataclass(frozen=True)
+class Unresolved:
+    """Marks the `Any` that stands for an annotation which cannot be resolved."""
+
+    place: str
+    error: str
 
 
 def signature_of(function: Callable[..., object], *, follow_wrapped: bool) -> inspect.Signature:
@@ -42,15 +50,17 @@ def _own_annotations(kind: type) -> dict[str, Any]:
     return inspect.get_annotations(kind)
 
 
-def _resolve(annotation: object, names: Mapping[str, object], place: str | None) -> Any:
+def resolve(annotation: object, names: Mapping[str, object], place: str, *, warns: bool = True) -> Any:
     holder = types.SimpleNamespace(__annotations__={"value": annotation})
+    sdk = sys.modules["trunkline"]
+    usual = {**_USUAL_NAMES, "trunkline": sdk, "ProvidedTable": sdk.ProvidedTable}
     try:
         # Separate locals keep `typing` from reusing what the same name meant in another module.
-        return typing.get_type_hints(holder, {**_USUAL_NAMES, **names}, {}, include_extras=True)["value"]
+        return typing.get_type_hints(holder, {**usual, **names}, {}, include_extras=True)["value"]
     except Exception as error:
-        if place is not None:
+        if warns:
             log.warning("%s is not checked or converted, because its type cannot be resolved: %s", place, error)
-        return Any
+        return Annotated[Any, Unresolved(place, str(error))]
 
 
 def underlying(function: Any) -> Any:
@@ -69,27 +79,41 @@ def bound_keywords(function: Any) -> set[str]:
     return {*function.keywords, *bound_keywords(function.func)} if isinstance(function, functools.partial) else set()
 
 
-def _scope_of(function: Callable[..., object]) -> tuple[dict[str, object], str]:
-    """Returns the names that the annotations of a function can use, and its own name."""
+def scope_of(function: Callable[..., object]) -> dict[str, object]:
+    """Returns the names that the annotations of a function can use."""
     function = underlying(function)
     names = dict(getattr(function, "__globals__", {}))
     with contextlib.suppress(TypeError, ValueError):
         names |= inspect.getclosurevars(function).nonlocals
-    return names, getattr(function, "__qualname__", "a handler")
+    return names | {each.__name__: each for each in getattr(function, "__type_params__", ())}
 
 
-def return_type(function: Callable[..., object], *, warns: bool) -> Any:
-    annotation = signature_of(function, follow_wrapped=True).return_annotation
+def _title_of(function: Callable[..., object]) -> str:
+    return getattr(underlying(function), "__qualname__", "a handler")
+
+
+def _output_type(function: Callable[..., object], annotation: object, part: str) -> Any:
     if annotation is inspect.Signature.empty:
         return Any
-    names, title = _scope_of(function)
-    return _resolve(annotation, names, f"the result of {title}" if warns else None)
+    return resolve(annotation, scope_of(function), f"the {part} of {_title_of(function)}", warns=False)
+
+
+def return_type(function: Callable[..., object]) -> Any:
+    return _output_type(function, signature_of(function, follow_wrapped=True).return_annotation, "result")
+
+
+def table_type(function: Callable[..., object]) -> Any:
+    """Returns the type of the parameter that receives the table."""
+    bound = bound_keywords(function)
+    parameters = signature_of(function, follow_wrapped=True).parameters
+    free = [each.annotation for name, each in parameters.items() if name not in bound]
+    return _output_type(function, free[0], "table") if free else Any
 
 
 def parameter_types(function: Callable[..., object], parameters: Mapping[str, inspect.Parameter]) -> dict[str, Any]:
-    names, title = _scope_of(function)
+    names, title = scope_of(function), _title_of(function)
     return {
-        name: _resolve(each.annotation, names, f"the param {name!r} of {title}")
+        name: resolve(each.annotation, names, f"the param {name!r} of {title}")
         for name, each in parameters.items()
         if each.annotation is not each.empty
     }
@@ -101,7 +125,7 @@ def field_type(kind: type, name: str) -> Any:
     names |= {each.__name__: each for each in getattr(base, "__type_params__", ())}
     declared = getattr(kind, "__dataclass_fields__", {}).get(name)
     annotation = _own_annotations(base).get(name, Any) if declared is None else declared.type
-    return _resolve(annotation, names, f"the field {name!r} of {kind.__qualname__}")
+    return resolve(annotation, names, f"the field {name!r} of {kind.__qualname__}")
 
 
 def field_types(kind: type) -> dict[str, Any]:
@@ -120,7 +144,7 @@ def typed_dict_fields(kind: Any) -> dict[str, tuple[Any, bool]]:
         module = getattr(annotation, "__forward_module__", None) or kind.__module__
         names = {**getattr(sys.modules.get(module), "__dict__", {}), kind.__name__: kind}
         names |= {each.__name__: each for each in getattr(kind, "__type_params__", ())}
-        hint = _resolve(annotation, names, f"the key {name!r} of {kind.__qualname__}")
+        hint = resolve(annotation, names, f"the key {name!r} of {kind.__qualname__}")
         # `__required_keys__` cannot see the qualifiers in an annotation that is a string.
         is_required = name in kind.__required_keys__ and "NotRequired[" not in str(annotation)
         while (qualifier := getattr(typing.get_origin(hint), "_name", None)) in ("Required", "NotRequired", "ReadOnly"):

@@ -279,9 +279,7 @@ class Client:
     def _registrar(self, codes: range, *, raw: bool, takes_table: bool) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             self._check_open()
-            provider = self._router.provider
-            handler = Handler(codes, function, raw=raw, takes_table=takes_table, is_strict=provider.has_strict_models)
-            provider.register(handler)
+            self._router.provider.register(Handler(codes, function, raw=raw, takes_table=takes_table))
             return function
 
         return register

@@ -73,8 +73,8 @@ class ConnectOptions(TypedDict, total=False):
     """Size of the largest message that the client accepts, in bytes. Default: 64 MiB."""
     cleanup_timeout: float | None
     """Seconds for which a request's new handler waits for the old one to stop, or `None` for no limit. Default: 4."""
-    strict_models: bool
-    """Makes handlers refuse params that their models ignore, and remove fields beyond their return types."""
+    strict_models: Literal[True]
+    """States the rule that handlers refuse undeclared params and send only declared fields. `False` is refused."""
     on_state: Callable[[ConnectionState, TrunklineError | None], object] | None
     """Is called with each new state, and with the error that caused it, if any."""
     on_waiting: Callable[[int, str], object] | None

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Annotated, Any, get_origin
 
 from . import _pydantic
-from ._annotations import bound_keywords, parameter_types, return_type, signature_of
+from ._annotations import bound_keywords, parameter_types, signature_of
 from ._errors import TrunklineError, check_callable, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
@@ -31,7 +31,6 @@ class Handler:
         *,
         raw: bool,
         takes_table: bool = False,
-        is_strict: bool = False,
     ) -> None:
         check_callable("the handler", function)
         self.codes = codes
@@ -41,7 +40,7 @@ class Handler:
         self.marked_codes: set[int] = set()
         # When a call that stopped late was last logged, by log level.
         self.logged_at: dict[int, float] = {}
-        self.undeclared = UndeclaredFields(lambda: return_type(function, warns=is_strict), is_strict=is_strict)
+        self.undeclared = UndeclaredFields(function)
         self._function = function
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)
@@ -94,10 +93,9 @@ class Handler:
         if not isinstance(params, dict):
             raise TrunklineError("PARAMS_INVALID", "the params must be a JSON object")
         if is_per_user and not self._takes_user:
-            params = {name: value for name, value in params.items() if name != "user"}
+            params = _without_user(params)
         if self._model is not None and self._is_whole_model(self._model, params):
-            model = self._to_model(self._model, params)
-            self.undeclared.check_param(request.code, self._model, self._hints[self._model], params)
+            model = self._to_model(self._model, params, is_per_user=is_per_user)
             return functools.partial(self._function, **{self._model: model})
         params = {self._aliases.get(name, name): value for name, value in params.items()}
         if reserved := self._reserved.intersection(params):
@@ -109,7 +107,7 @@ class Handler:
         defaults = {name: self._default_of(name) for name in self._fields if name not in params}
         arguments = {name: self._check(name, value) for name, value in params.items()}
         for name in self._converted.intersection(params):
-            self.undeclared.check_param(request.code, name, self._hints[name], params[name])
+            self.undeclared.check_param(name, self._hints[name], params[name])
         return functools.partial(self._function, **defaults, **arguments)
 
     def _default_of(self, name: str) -> object:
@@ -128,12 +126,16 @@ class Handler:
             return True
         return name in self._model_fields
 
-    def _to_model(self, name: str, params: dict[str, Any]) -> object:
+    def _to_model(self, name: str, params: dict[str, Any], *, is_per_user: bool) -> object:
         model = self._convert(name, params, ())
+        # The dispatcher adds `user`, which another member of a union may be alone in declaring.
+        if is_per_user and "user" in ignored_fields(model, params):
+            params = _without_user(params)
         # A member whose fields all have defaults would otherwise fit any wrong params.
         if is_union(self._hints[name]) and (ignored := ignored_fields(model, params)):
             expected = inspect.formatannotation(self._hints[name])
             raise TrunklineError("PARAMS_INVALID", f"the param {min(ignored)!r} does not fit {expected}")
+        self.undeclared.check_param(name, self._hints[name], params)
         return model
 
     def _check(self, name: str, value: object) -> object:
@@ -151,6 +153,10 @@ class Handler:
             return from_json(value, self._hints[name])
         except MismatchError as error:
             raise TrunklineError("PARAMS_INVALID", f"the params are invalid: {error.within(*path)}") from None
+
+
+def _without_user(params: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in params.items() if name != "user"}
 
 
 def _markers(parameter: inspect.Parameter, hint: Any) -> tuple[Any, ...]:

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
-from typing import Any, Literal, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeAlias, TypeVar, overload
 
 from . import _exact_numbers
 from ._content import FINAL, JSON, REMOVED, SNAPSHOT, Attribute, Meta, decode_meta
@@ -176,9 +176,21 @@ class Live:
     """Yielded by a provider whose source is available again."""
 
 
+if TYPE_CHECKING:
+    import typing_extensions
+
+    Body = typing_extensions.TypeVar("Body", covariant=True, default=Any)
+else:
+    Body = TypeVar("Body", covariant=True)
+
+
+class _Typed(Generic[Body]):
+    __slots__ = ("__orig_class__",)
+
+
 @dataclass(slots=True)
-class Outgoing:
-    body: object = None
+class Outgoing(_Typed[Body]):
+    body: Body = None  # type: ignore[assignment]
     _: KW_ONLY
     key: str = ""
     tag: str = ""
@@ -189,15 +201,18 @@ class Outgoing:
 
 
 @dataclass(slots=True, kw_only=True)
-class Response(Outgoing):
-    """A provider's response with metadata. `final` completes the stream, and `removed` deletes the key."""
+class Response(Outgoing[Body]):
+    """A provider's response with metadata. `final` completes the stream, and `removed` deletes the key.
+
+    The type `Response[User]` sends only the fields that `User` declares.
+    """
 
     final: bool = False
     removed: bool = False
 
 
 @dataclass(slots=True, kw_only=True)
-class Publication(Outgoing):
+class Publication(Outgoing[object]):
     """A queue message with metadata. The queue detects duplicates by `id`. `ttl` and `delay` are in seconds."""
 
     id: str | None = None

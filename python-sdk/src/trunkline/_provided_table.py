@@ -6,12 +6,13 @@ import inspect
 import threading
 from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping
 from time import monotonic
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Generic, Protocol, TypeAlias
 from uuid import UUID
 
 from ._content import JSON, Attribute, Content, Meta, encode_body, encode_meta
 from ._errors import TrunklineError
-from ._messages import Response
+from ._handlers import Handler
+from ._messages import Body, Response
 from ._requests import Turn
 from ._table_rows import ABSENT, Rows
 from ._table_sender import TableSender
@@ -28,6 +29,7 @@ class TableCall(Protocol):
     """One call of a table's handler."""
 
     sender: TableSender
+    handler: Handler
     handler_thread: threading.Thread | None
 
     def is_in_loop(self) -> bool: ...
@@ -43,8 +45,10 @@ class _Done:
         yield from asyncio.sleep(0).__await__()
 
 
-class ProvidedTable:
+class ProvidedTable(Generic[Body]):
     """The provider's side of a table, for one call of its handler. Any thread may use it.
+
+    If the handler's parameter has the type `ProvidedTable[User]`, a row has only the fields that `User` declares.
 
     An invalid key or row counts as an exception of the handler. When the call has ended, the methods have no effect,
     except that `replace`, `set` and `delete` raise `CancelledError` in the thread of a blocking handler.
@@ -53,6 +57,7 @@ class ProvidedTable:
     def __init__(self, call: TableCall) -> None:
         self._call = call
         self._sender = call.sender
+        self._declared_part = call.handler.undeclared.row
         self._encoding = asyncio.Lock()
         # The number of the newest `replace` whose rows have arrived.
         self._newest = 0
@@ -171,9 +176,10 @@ class ProvidedTable:
 
     def _encode(self, key: object, row: object) -> tuple[str, bytes]:
         name = _key_text(key)
-        response = row if isinstance(row, Response) else Response(row)
-        if response.removed:
+        if isinstance(row, Response) and row.removed:
             return name, ABSENT
+        row = self._declared_part(row)
+        response = row if isinstance(row, Response) else Response(row)
         flags, body = encode_body(response.body)
         meta = encode_meta(Meta(response.tag, name, response.attrs, response.content_type))
         return name, self._sender.encode(Content(flags | (JSON if response.json else 0), meta, body))

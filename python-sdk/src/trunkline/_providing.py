@@ -7,7 +7,7 @@ from . import _cancellation
 from . import _payloads as payloads
 from ._cleanups import Cleanups
 from ._connection import ConnectOptions
-from ._errors import MAX_U32, TrunklineError, check_flag, check_integer, check_seconds, log
+from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
 from ._handlers import Handler
 from ._messages import traced_request
 from ._session import Session, decode
@@ -15,6 +15,7 @@ from ._stopping import Stopping
 from ._table_upstream import TableUpstream
 from ._threads import StartOrder, Worker
 from ._trace import trace_of
+from ._undeclared import check_strict_models
 from ._upstream import NOT_STARTED, Upstream
 from ._wire import Frame, Route, Type
 
@@ -46,7 +47,7 @@ class Provider:
         seconds = math.inf if timeout in (None, math.inf) else check_seconds("cleanup_timeout", timeout)
         # Without the option, a request stays unanswered while its handler waits.
         self.cleanups = Cleanups(seconds, reports_stale="cleanup_timeout" in options)
-        self.has_strict_models = check_flag("strict_models", options.get("strict_models"))
+        check_strict_models(options.get("strict_models"))
         self._session: Session | None = None
         self._by_code: dict[int, Handler] = {}
         self._by_range: list[Handler] = []

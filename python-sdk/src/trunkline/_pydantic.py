@@ -67,8 +67,13 @@ def declared_fields(kind: Any) -> Iterator[tuple[list[str], Any, bool]]:
         yield [name, sent, *read], hint, field is not None and field.is_required()
 
 
+def allows_extras(kind: Any) -> bool:
+    """Whether a model, or a dataclass with a Pydantic configuration, has `extra="allow"`."""
+    return bool(_config(kind).get("extra") == "allow")
+
+
 def sends_other_keys(kind: Any) -> bool:
-    return _config(kind).get("extra") == "allow" or bool(kind.__pydantic_decorators__.model_serializers)
+    return allows_extras(kind) or bool(kind.__pydantic_decorators__.model_serializers)
 
 
 def core_schema(hint: Any) -> Any:
@@ -116,12 +121,24 @@ def _adapter(hint: Any) -> Any:
     return _module().TypeAdapter(hint)
 
 
-def dump(model: object) -> object:
+def dump(model: object, *, warnings: bool | str = True) -> object:
     kind: Any = type(model)
-    result = _adapter(kind).dump_python(model, mode="json", by_alias=True)
+    result = _adapter(kind).dump_python(model, mode="json", by_alias=True, warnings=warnings)
     for loss in _losses(kind):
         warn_once(loss)
     return result
+
+
+def dump_by_declared_types(model: object) -> tuple[object, bool]:
+    """Also returns whether Pydantic has applied the type of every field.
+
+    It writes a whole value that lacks its field's type, as after an assignment or `model_construct`.
+    """
+    try:
+        return dump(model, warnings="error"), True
+    # Pydantic 2.6 and earlier know only `True` and `False`.
+    except (ValueError, TypeError):
+        return dump(model), False
 
 
 @functools.lru_cache(1024)

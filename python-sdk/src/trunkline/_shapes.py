@@ -3,9 +3,11 @@
 A shape is the part of a type that matters for this. It is built once, so that a call inspects no annotations.
 """
 
+import contextlib
+import copy
 import dataclasses
 import enum
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from . import _pydantic
@@ -14,12 +16,18 @@ from ._models import to_json
 _JSON_TYPES = (dict, list, tuple, str, int, float, type(None))
 
 
+@dataclasses.dataclass(frozen=True)
+class Misfit:
+    """Explains why no part of a value is known to be declared, so that it cannot be sent."""
+
+    problem: str
+
+
 class Search:
     """The state of one pass over a value."""
 
-    def __init__(self, *, removes: bool) -> None:
-        self.removes = removes
-        # Pairs of a model's name and a field that it lacks.
+    def __init__(self) -> None:
+        # Pairs of a model's name and a field that it lacks, or a `Misfit`.
         self.found: set[tuple[str, object]] = set()
         # Without these results, nested unions would take exponential time. Each entry keeps its value's ID in use.
         self.choices: dict[tuple[int, Shape], tuple[object, object, set[tuple[str, object]]]] = {}
@@ -30,7 +38,9 @@ class Shape:
 
     # The JSON types that can stand for this one in a union.
     forms: tuple[type, ...] = ()
+    # Whether this shape or one inside it can find undeclared fields, and whether this one can.
     has_fields = False
+    declares_fields = False
 
     def __init__(self, kind: object = None) -> None:
         self.kind = kind
@@ -55,6 +65,47 @@ def _plain(value: object) -> Any:
     return value if isinstance(value, _JSON_TYPES) else to_json(value)
 
 
+class Unknown(Shape):
+    """A type that cannot be resolved. Any field of its value might be undeclared."""
+
+    forms = (object,)
+    has_fields = declares_fields = True
+
+    def __init__(self, place: str, error: str) -> None:
+        super().__init__()
+        cure = "import it outside TYPE_CHECKING, or define it at the top level of a module"
+        self._misfit = Misfit(f"the type of {place} cannot be resolved ({error}): {cure}")
+
+    def apply(self, value: Any, search: Search) -> object:
+        if isinstance(plain := _plain(value), dict):
+            search.found.add(("", self._misfit))
+        elif isinstance(plain, list | tuple):
+            for each in plain:
+                self.apply(each, search)
+        return value
+
+
+class Prepared(Shape):
+    """Params that pass through a validator, which may rename or consume keys, before their model reads them."""
+
+    forms = (object,)
+
+    def __init__(self, prepare: Callable[[object], object], inner: Shape) -> None:
+        super().__init__()
+        self._prepare, self._inner = prepare, inner
+        self.has_fields = inner.has_fields
+
+    def apply(self, value: Any, search: Search) -> object:
+        self._inner.apply(value, own := Search())
+        # The validator runs a second time only for params that would be refused otherwise.
+        if own.found:
+            with contextlib.suppress(Exception):
+                prepared = self._prepare(copy.deepcopy(value))
+                self._inner.apply(prepared, own := Search())
+        search.found |= own.found
+        return value
+
+
 class Reference(Shape):
     """Stands for a recursive type while that is being built, or for the root of the RootModel `kind`."""
 
@@ -62,27 +113,41 @@ class Reference(Shape):
     target = ANY
 
     def apply(self, value: Any, search: Search) -> object:
-        return value if type(value) is self.kind else self.target.apply(value, search)
+        if type(value) is not self.kind:
+            return self.target.apply(value, search)
+        plain, is_declared = _pydantic.dump_by_declared_types(value)
+        return plain if is_declared else self.target.apply(plain, search)
 
     def members(self) -> Sequence[Shape]:
         return self.target.members()
 
 
 class Items(Shape):
-    """A list, set or tuple. `first` has the shapes of a tuple's fixed positions."""
+    """A list, set or tuple. `first` has the shapes of a tuple's fixed positions, and `rest` that of any others.
+
+    A named tuple has no `rest`, because its positions are fields.
+    """
 
     forms = (list, tuple)
 
-    def __init__(self, rest: Shape, first: Sequence[Shape] = ()) -> None:
+    def __init__(self, rest: Shape | None, first: Sequence[Shape] = ()) -> None:
         super().__init__()
         self._rest, self._first = rest, first
-        self.has_fields = any(each.has_fields for each in (rest, *first))
+        self.declares_fields = rest is None
+        self.has_fields = rest is None or any(each.has_fields for each in (rest, *first))
 
     def apply(self, value: Any, search: Search) -> object:
-        if not self.has_fields or not isinstance(value := _plain(value), list | tuple):
+        if not self.has_fields:
             return value
-        first = [shape.apply(each, search) for shape, each in zip(self._first, value, strict=False)]
-        return first + [self._rest.apply(each, search) for each in value[len(first) :]]
+        if not isinstance(plain := _plain(value), list | tuple):
+            # One item in place of the list must not reveal more than the list would.
+            return _apply_records([self._rest or ANY, *self._first], value, search)
+        first = [shape.apply(each, search) for shape, each in zip(self._first, plain, strict=False)]
+        if self._rest is not None:
+            return first + [self._rest.apply(each, search) for each in plain[len(first) :]]
+        if len(plain) > len(first):
+            search.found.add(("a tuple", len(first)))
+        return first
 
 
 class Values(Shape):
@@ -96,8 +161,10 @@ class Values(Shape):
         self.has_fields = item.has_fields
 
     def apply(self, value: Any, search: Search) -> object:
-        if not self.has_fields or not isinstance(value := _plain(value), dict):
+        if not self.has_fields:
             return value
+        if not isinstance(value := _plain(value), dict):
+            return _apply_records([self._item], value, search)
         return {key: self._item.apply(each, search) for key, each in value.items()}
 
 
@@ -124,7 +191,7 @@ class Record(Shape):
     """A dataclass, a Pydantic model or a TypedDict. An open one allows further keys."""
 
     forms = (dict,)
-    has_fields = True
+    has_fields = declares_fields = True
 
     def __init__(
         self, kind: object, fields: Sequence[Field], *, is_open: bool = False, is_generic: bool = False
@@ -138,7 +205,8 @@ class Record(Shape):
         # Pydantic itself serializes the fields of a model by their declared types, but an instance of a generic
         # dataclass does not know its type arguments.
         self._is_serialized = _pydantic.is_model(kind) and not is_generic
-        self._exact = kind if self._is_serialized or not self._nested else None
+        self._exact = None if self._nested else kind
+        self._has_required = any(each.is_required for each in fields)
 
     def fits(self, plain: Any) -> bool:
         return all(each.fits(plain) for each in self._fields)
@@ -146,22 +214,37 @@ class Record(Shape):
     def apply(self, value: Any, search: Search) -> object:
         if (kind := type(value)) is self._exact:
             return value
-        if not isinstance(plain := _plain(value), dict):
+        is_model = kind is not dict and _pydantic.is_model(kind)
+        is_checked = is_model and bool(self._nested)
+        plain, is_declared = _pydantic.dump_by_declared_types(value) if is_checked else (_plain(value), False)
+        if is_declared and self._is_serialized and kind is self.kind:
             return plain
+        if not isinstance(plain, dict):
+            return self._apply_to_other(plain, search)
         extra, nested = set() if self._is_open else plain.keys() - self._names, self._nested
-        if plain is not value and _pydantic.is_model(kind):
-            extra, nested = self._compare_model(kind, plain, extra)
+        if is_model:
+            extra, nested = self._compare_model(kind, plain, extra, is_declared=is_declared)
         if extra:
-            search.found.update((self._title, name) for name in extra)
-            if search.removes:
-                plain = {name: each for name, each in plain.items() if name not in extra}
+            search.found.update([(self._title, name) for name in extra])
+            plain = {name: each for name, each in plain.items() if name not in extra}
+            if not plain and self._has_required:
+                problem = f"a {kind.__name__} has none of the fields of {self._title}: correct the handler's annotation"
+                search.found.add((self._title, Misfit(problem)))
         if not nested:
             return plain
         return {name: nested[name].apply(each, search) if name in nested else each for name, each in plain.items()}
 
-    def _compare_model(self, kind: type, plain: dict[str, Any], extra: set[str]) -> tuple[set[str], dict[str, Shape]]:
+    def _apply_to_other(self, plain: Any, search: Search) -> object:
+        """A named tuple or a list in place of the record must not reveal more than the record would."""
+        if hasattr(plain, "_asdict"):
+            return self.apply(plain._asdict(), search)
+        return [self.apply(each, search) for each in plain] if isinstance(plain, list | tuple) else plain
+
+    def _compare_model(
+        self, kind: type, plain: dict[str, Any], extra: set[str], *, is_declared: bool
+    ) -> tuple[set[str], dict[str, Shape]]:
         """Matches the fields of another Pydantic model, which may send a declared field under its own alias."""
-        declared = _pydantic.sent_fields(self.kind) if self._is_serialized else {}
+        declared = _pydantic.sent_fields(self.kind) if self._is_serialized and is_declared else {}
         nested = dict(self._nested)
         for name, (sent, hint) in _pydantic.sent_fields(kind).items():
             if name in self._names:
@@ -196,6 +279,8 @@ class Choice(Shape):
             candidates = [each for each in members if isinstance(value, each.forms)]
             if len(candidates) > 1:
                 candidates = [each for each in candidates if each.fits(value)] or candidates
+            elif not candidates and isinstance(value, dict | list | tuple):
+                candidates = [each for each in members if each.has_fields]
         if len(candidates) > 1:
             return self._apply_best(candidates, value, search)
         return candidates[0].apply(value, search) if candidates else value
@@ -213,3 +298,9 @@ class Choice(Shape):
         _, result, found = search.choices[key]
         search.found |= found
         return result
+
+
+def _apply_records(shapes: Sequence[Shape], value: object, search: Search) -> object:
+    """Applies the items of a container to a value of another form. Inner containers could recurse without end."""
+    records = [each for shape in shapes for each in shape.members() if isinstance(each, Record | Unknown)]
+    return Choice(records).apply(value, search)

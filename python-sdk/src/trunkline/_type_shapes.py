@@ -1,32 +1,65 @@
-"""Builds the shapes of a handler's params and of its return type."""
+"""Builds the shapes of a handler's params, of its return type and of its table's rows."""
 
 import dataclasses
-from collections import abc
-from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin
+import sys
+import types
+from collections import ChainMap, abc
+from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, Unpack, get_args, get_origin
 
 from . import _models as models
 from . import _pydantic
-from ._annotations import field_type
-from ._shapes import ANY, Choice, Field, Items, Record, Reference, Shape, Values
+from ._annotations import Unresolved, field_type, resolve
+from ._messages import Body, Response
+from ._schema_shapes import Schemas
+from ._shapes import ANY, Choice, Field, Items, Record, Reference, Shape, Unknown, Values
 
 _STREAMS = (abc.Iterable, abc.Iterator, abc.Generator, abc.AsyncIterable, abc.AsyncIterator, abc.AsyncGenerator)
+_COLLECTION_MODULES = ("builtins", "collections", "collections.abc")
+
+
+class ResponseShapes(NamedTuple):
+    # The shape of a value that is sent as it is, and that of the body of a `Response`.
+    bare: Shape
+    body: Shape
 
 
 def param_shape(hint: Any) -> Shape:
-    return _Annotations(is_param=True).shape(hint)
+    return _Annotations({}, is_param=True).shape(hint)
 
 
-def response_shape(hint: Any, *, is_yielded: bool) -> Shape:
-    """Returns the shape of what a handler with this return type returns or yields."""
-    hint = _expand(hint)
-    origin, parts = get_origin(hint), get_args(hint) or (Any,)
-    if origin is Annotated or origin in (abc.Awaitable, abc.Coroutine):
-        return response_shape(parts[0 if origin is Annotated else -1], is_yielded=is_yielded)
-    if models.is_union(hint):
-        return Choice([response_shape(each, is_yielded=is_yielded) for each in parts])
-    if is_yielded and origin not in _STREAMS:
-        return Shape()
-    return _Annotations(is_param=False).shape(parts[0] if is_yielded else hint)
+def response_shapes(hint: Any, scope: dict[str, object], *, is_yielded: bool) -> ResponseShapes:
+    """Returns the shapes of what a handler with this return type returns or yields."""
+    annotations = _Annotations(scope, is_param=False)
+    members = annotations.members(hint)
+    streams = [each for each in members if (get_origin(each) or each) in _STREAMS]
+    # A generator that is annotated with the type of its items has declared them too.
+    if is_yielded and streams:
+        members = [member for each in streams for member in annotations.members((*get_args(each), Any)[0])]
+    return annotations.responses(members)
+
+
+def row_shapes(hint: Any, scope: dict[str, object]) -> ResponseShapes:
+    """Returns the shapes of the rows of a table with the type `ProvidedTable[Row]`."""
+    annotations = _Annotations(scope, is_param=False)
+    rows = [
+        each if _unresolved(each) else _body_of(each)
+        for each in annotations.members(hint)
+        if each is not types.NoneType
+    ]
+    return annotations.responses([member for each in rows for member in annotations.members(each)])
+
+
+def _body_of(hint: Any) -> Any:
+    """Returns the type argument of a `Response` or a `ProvidedTable`."""
+    return models.type_arguments(hint, {}).get(Body, Any) if isinstance(get_origin(hint) or hint, type) else Any
+
+
+def _is_response(hint: Any) -> bool:
+    return isinstance(kind := get_origin(hint) or hint, type) and Response in kind.__mro__
+
+
+def _unresolved(hint: Any) -> Unresolved | None:
+    return next((each for each in getattr(hint, "__metadata__", ()) if isinstance(each, Unresolved)), None)
 
 
 def _substitute(hint: Any, variables: abc.Mapping[object, Any]) -> Any:
@@ -37,22 +70,61 @@ def _substitute(hint: Any, variables: abc.Mapping[object, Any]) -> Any:
     return hint
 
 
-def _expand(hint: Any) -> Any:
-    """Returns the type behind an alias, which may have type arguments."""
-    alias = get_origin(hint := models.unwrap(hint))
-    if type(alias).__name__ != "TypeAliasType":
-        return hint
-    return _expand(_substitute(alias.__value__, dict(zip(alias.__type_params__, get_args(hint), strict=False))))
+def _one_of(shapes: list[Shape]) -> Shape:
+    """Leaves out the types, such as `None` and `Stale`, that no value with fields can have."""
+    shapes = [each for each in shapes if each.has_fields or each.forms or _may_have_instances_with_fields(each)]
+    return shapes[0] if len(shapes) == 1 else Choice(shapes)
+
+
+def _may_have_instances_with_fields(shape: Shape) -> bool:
+    return shape.kind is not None and shape.kind.__module__.partition(".")[0] not in ("builtins", "trunkline")
 
 
 class _Annotations:
-    def __init__(self, *, is_param: bool) -> None:
+    def __init__(self, scope: dict[str, object], *, is_param: bool) -> None:
         self._is_param = is_param
+        # The names for the forward references that `typing` leaves in a recursive alias.
+        self._scope = ChainMap(scope)
         # A list, because annotations need not be hashable.
         self._known: list[tuple[Any, Shape]] = []
 
+    def _add_scope(self, owner: Any) -> None:
+        self._scope = self._scope.new_child(getattr(sys.modules.get(owner.__module__), "__dict__", {}))
+
+    def _expand(self, hint: Any) -> Any:
+        """Returns the type behind a forward reference or an alias, which may have type arguments."""
+        if isinstance(hint, str | ForwardRef):
+            text = getattr(hint, "__forward_arg__", hint)
+            hint = resolve(text, self._scope, f"the reference {text!r}", warns=False)
+        if type(alias := get_origin(hint) or hint).__name__ == "TypeAliasType":
+            self._add_scope(alias)
+            self._scope = self._scope.new_child({alias.__name__: alias})
+            arguments = dict(zip(alias.__type_params__, get_args(hint), strict=False))
+            return self._expand(_substitute(alias.__value__, arguments))
+        return hint if (unwrapped := models.unwrap(hint)) is hint else self._expand(unwrapped)
+
+    def members(self, hint: Any) -> list[Any]:
+        """Returns the alternatives of a type, or of the result of an awaitable."""
+        hint = self._expand(hint)
+        origin, parts = get_origin(hint), get_args(hint) or (Any,)
+        if _unresolved(hint):
+            return [hint]
+        if origin is Annotated or origin in (abc.Awaitable, abc.Coroutine):
+            return self.members(parts[0 if origin is Annotated else -1])
+        return [member for each in parts for member in self.members(each)] if models.is_union(hint) else [hint]
+
+    def responses(self, members: list[Any]) -> ResponseShapes:
+        bare = [self.shape(each) for each in members if not _is_response(each)]
+        bodies = [self.shape(_body_of(each)) for each in members if _is_response(each)]
+        # A recursive type, such as one for any JSON value, has to be searched only if it contains a declaration.
+        if not any(shape.declares_fields for _, shape in self._known):
+            return ResponseShapes(ANY, ANY)
+        # `Response[User]` also applies to a bare value, but `User | Response` allows any body only in a `Response`.
+        declared = [each for each in bodies if each.has_fields]
+        return ResponseShapes(_one_of([*bare, *declared]), _one_of([*bodies, *bare]))
+
     def shape(self, hint: Any) -> Shape:
-        hint = _expand(hint)
+        hint = self._expand(hint)
         if known := next((shape for each, shape in self._known if each == hint), None):
             return known
         index, reference = len(self._known), Reference()
@@ -64,8 +136,10 @@ class _Annotations:
     def _build(self, hint: Any) -> Shape:
         origin, parts = get_origin(hint) or hint, get_args(hint)
         if self._is_param and _pydantic.is_needed(hint):
-            return _Schemas().shape(_pydantic.core_schema(hint), {})
-        if origin is Annotated:
+            return Schemas().shape(_pydantic.core_schema(hint), {})
+        if (unresolved := _unresolved(hint)) and not self._is_param:
+            return Unknown(unresolved.place, unresolved.error)
+        if origin is Annotated or origin is Unpack:
             return self.shape(parts[0])
         if models.is_union(hint):
             return Choice([self.shape(each) for each in parts])
@@ -73,17 +147,22 @@ class _Annotations:
             return Shape()
         if origin in (Any, object) or not isinstance(origin, type) or getattr(origin, "_is_protocol", False):
             return ANY
-        if origin.__module__ not in ("builtins", "collections", "collections.abc"):
-            return self._class(origin, models.type_arguments(hint, {}))
+        if origin.__module__ not in _COLLECTION_MODULES:
+            outer = self._scope
+            self._add_scope(origin)
+            shape = self._class(origin, models.type_arguments(hint, {}), parts)
+            self._scope = outer
+            return shape
         if issubclass(origin, abc.Mapping):
             return Values(self.shape(parts[1]) if len(parts) == 2 else ANY)
-        if origin is tuple and ... not in parts:
-            return Items(ANY, [self.shape(each) for each in parts])
-        if issubclass(origin, abc.Iterable) and origin not in (str, bytes):
+        if origin is tuple and parts and ... not in parts:
+            first = [self.shape(each) for each in parts]
+            return Items(Choice(first), first)
+        if issubclass(origin, abc.Iterable | abc.AsyncIterable) and origin not in (str, bytes):
             return Items(self.shape(parts[0]) if parts else ANY)
         return Shape(origin)
 
-    def _class(self, kind: Any, variables: abc.Mapping[object, Any]) -> Shape:
+    def _class(self, kind: Any, variables: abc.Mapping[object, Any], parts: tuple[Any, ...]) -> Shape:
         def field(names: abc.Collection[str], hint: Any, is_required: bool) -> Field:
             hint = _substitute(hint, variables)
             bare = models.unwrap(hint, annotated=True)
@@ -107,7 +186,8 @@ class _Annotations:
             hints |= {
                 each.name: Any if self._is_param else field_type(kind, each.name) for each in own if not each.init
             }
-            return Record(kind, [field([each.name], hints[each.name], models.is_required(each)) for each in own])
+            fields = [field([each.name], hints[each.name], models.is_required(each)) for each in own]
+            return Record(kind, fields, is_open=_pydantic.allows_extras(kind))
         if models.is_typed_dict(kind):
             if self._is_param:
                 # The handler receives the whole dictionary.
@@ -118,69 +198,11 @@ class _Annotations:
                 kind, fields, is_open=extra is not None and not repr(extra).endswith(("NoExtraItems", "Never"))
             )
         if models.is_named_tuple(kind):
-            return Items(ANY, [field((), each, True).shape for each in models.cached_named_tuple_types(kind)])
+            return Items(None, [field((), each, True).shape for each in models.cached_named_tuple_types(kind)])
+        # A class such as `Users(list[User])` has the shape of its base.
+        for base in getattr(kind, "__orig_bases__", ()) if issubclass(kind, abc.Collection) else ():
+            # Without the base `Generic`, the class itself has no type variables.
+            arguments = variables or dict(zip(getattr(base, "__parameters__", ()), parts, strict=False))
+            if (shape := self.shape(_substitute(base, arguments))).has_fields:
+                return shape
         return Shape(kind)
-
-
-class _Schemas:
-    """Reads Pydantic's core schema, in which aliases and inherited settings are resolved."""
-
-    def __init__(self) -> None:
-        self._references: dict[str, Reference] = {}
-
-    def shape(self, schema: Any, config: abc.Mapping[str, Any], owner: object = None) -> Shape:
-        if schema is None or schema.get("custom_init"):
-            return ANY
-        config, owner = schema.get("config", config), schema.get("cls", owner)
-        match schema["type"]:
-            case "definitions":
-                self._references |= {each["ref"]: Reference() for each in schema["definitions"]}
-                for each in schema["definitions"]:
-                    self._references[each["ref"]].target = self.shape(each, config)
-                return self.shape(schema["schema"], config)
-            case "definition-ref":
-                return self._references.get(schema["schema_ref"], ANY)
-            case "model" | "dataclass" | "default" | "nullable" | "function-after":
-                return self.shape(schema["schema"], config, owner)
-            case "json-or-python" | "lax-or-strict":
-                return self.shape(schema.get("json_schema") or schema["lax_schema"], config)
-            case "model-fields" | "dataclass-args" | "typed-dict":
-                return self._record(schema, config, owner)
-            case "list" | "set" | "frozenset" | "generator":
-                return Items(self.shape(schema.get("items_schema"), config))
-            case "tuple":
-                items = [self.shape(each, config) for each in schema["items_schema"]]
-                return Items(items[-1], items[:-1]) if "variadic_item_index" in schema else Items(ANY, items)
-            case "dict":
-                return Values(self.shape(schema.get("values_schema"), config))
-            case "union" | "tagged-union":
-                choices = schema["choices"].values() if isinstance(schema["choices"], dict) else schema["choices"]
-                return Choice([self.shape(each[0] if isinstance(each, tuple) else each, config) for each in choices])
-            case "none" | "bool" | "int" | "float" | "decimal" | "str" | "literal" | "enum" | "uuid":
-                return Shape()
-        # This includes the validators that receive the raw input, and so may read any key.
-        return ANY
-
-    def _record(self, schema: Any, config: abc.Mapping[str, Any], owner: object) -> Shape:
-        declared = schema["fields"]
-        if isinstance(declared, list):
-            declared = {each["name"]: each for each in declared}
-        # A caller that shares the model sends its computed fields too.
-        fields = [Field([each.get("alias") or each["property_name"]]) for each in schema.get("computed_fields", ())]
-        by_name = any(each.get("validate_by_name") or each.get("populate_by_name") for each in (config, schema))
-        partly_read = []
-        for name, each in declared.items():
-            alias = (config.get("validate_by_alias") is not False and each.get("validation_alias")) or name
-            paths = [[alias]] if isinstance(alias, str) else alias if isinstance(alias[0], list) else [alias]
-            names = [path[0] for path in paths if len(path) == 1] + ([name] if by_name else [])
-            deep = [path[0] for path in paths if len(path) > 1]
-            partly_read += deep
-            has_default = each["schema"]["type"] == "default"
-            inner = each["schema"]["schema"] if has_default else each["schema"]
-            is_required = each.get("required", True) and not (has_default or deep)
-            fields.append(Field(names, self.shape(inner, config), is_required, inner.get("expected", ())))
-        for field in fields:
-            if any(name in partly_read for name in field.names):
-                field.shape = ANY
-        extra = schema.get("extra_behavior") or config.get("extra_fields_behavior")
-        return Record(owner, [*fields, Field(partly_read)], is_open=extra == "allow")

@@ -1,113 +1,107 @@
-"""Reports the params that a handler's models ignore, and the fields beyond its return type."""
+"""Enforces a handler's declared types: refuses undeclared params, and removes undeclared fields from responses."""
 
 import copy
-import threading
+import functools
+import json
 from collections.abc import Callable
 from typing import Any
 
-from ._errors import TrunklineError, log
+from ._annotations import return_type, scope_of, table_type
+from ._errors import TrunklineError, check_flag
 from ._failures import describe
 from ._messages import Gap, Live, Response, SnapshotEnd, Stale
-from ._shapes import ANY, Search, Shape
-from ._type_shapes import param_shape, response_shape
+from ._shapes import Misfit, Search, Shape
+from ._type_shapes import ResponseShapes, param_shape, response_shapes, row_shapes
 
-# Most params, and most fields, of which one handler warns.
-MAX_WARNINGS = 32
 MAX_NAME = 64
-_WITHOUT_FIELDS = (str, bytes, bytearray, memoryview, type(None), Stale, Live, Gap, SnapshotEnd)
+_TEXT = (str, bytes, bytearray, memoryview)
+_WITHOUT_FIELDS = (*_TEXT, type(None), Stale, Live, Gap, SnapshotEnd)
 
 
-def _quote(name: object) -> str:
-    """Callers choose the names, so a log line must escape them and limit their length."""
-    return repr(str(name)[:MAX_NAME])
-
-
-class _Warnings:
-    def __init__(self, text: str) -> None:
-        self._text = text
-        self._logged: set[tuple[str, str]] = set()
-        # Blocking generators encode their responses in their own threads.
-        self._lock = threading.Lock()
-
-    def report(self, code: int, search: Search) -> None:
-        for model, name in search.found:
-            entry = (_quote(name), model)
-            with self._lock:
-                if len(self._logged) >= MAX_WARNINGS:
-                    return
-                if entry in self._logged:
-                    continue
-                self._logged.add(entry)
-            log.warning(self._text, code, *entry)
+def check_strict_models(value: object) -> None:
+    if value is not None and not check_flag("strict_models", value):
+        text = "strict_models=False is not supported: delete it, add the fields that subscribers need to each handler's"
+        raise TrunklineError("OPTION_INVALID", f'{text} return type, and give a model extra="allow" to take any param')
 
 
 class UndeclaredFields:
-    """The checks of one handler. Shapes are built on first use, when forward references can be resolved.
+    """The checks of one handler. Shapes are built on first use, when forward references can be resolved."""
 
-    Unless they are strict, the checks are only advice, so none of their failures may affect a request.
-    """
-
-    def __init__(self, return_type: Callable[[], Any], *, is_strict: bool) -> None:
-        self._return_type = return_type
-        self._is_strict = is_strict
+    def __init__(self, function: Callable[..., object]) -> None:
+        self._function = function
         self._params: dict[str, Shape] = {}
-        self._responses: dict[bool, Shape] = {}
-        self._ignored = _Warnings(
-            "service %d: the param %s is ignored, because %s does not read it: "
-            "connect with strict_models=True to refuse such requests"
-        )
-        self._sent = _Warnings(
-            "service %d: the field %s is sent, although %s in the handler's return type does not declare it: "
-            "connect with strict_models=True to remove such fields"
-        )
 
-    def _build(self, build: Callable[[], Shape]) -> Shape:
-        try:
-            return build()
-        except Exception:
-            if self._is_strict:
-                raise
-            return ANY
-
-    def check_param(self, code: int, name: str, hint: Any, value: object) -> None:
+    def check_param(self, name: str, hint: Any, value: object) -> None:
         if name not in self._params:
-            self._params[name] = self._build(lambda: param_shape(hint))
-        search = Search(removes=False)
-        try:
-            self._params[name].apply(value, search)
-        except Exception:
-            if self._is_strict:
-                raise
-        if search.found and self._is_strict:
-            model, param = min(search.found)
-            raise TrunklineError("PARAMS_INVALID", f"the param {_quote(param)} does not fit {model}")
-        self._ignored.report(code, search)
+            self._params[name] = param_shape(hint)
+        search = Search()
+        self._params[name].apply(value, search)
+        if undeclared := [(model, param) for model, param in search.found if isinstance(param, str)]:
+            model, param = min(undeclared)
+            # Callers choose the names, so a log line must escape them and limit their length.
+            raise TrunklineError("PARAMS_INVALID", f"the param {param[:MAX_NAME]!r} does not fit {model}")
 
-    def check_response(self, code: int, value: object, *, is_yielded: bool) -> object:
-        """Returns the value to send."""
-        if (shape := self._responses.get(is_yielded)) is None:
-            shape = self._build(lambda: response_shape(self._return_type(), is_yielded=is_yielded))
-            self._responses[is_yielded] = shape
-        if not shape.has_fields or isinstance(value, _WITHOUT_FIELDS):
-            return value
-        if not isinstance(value, Response):
-            return self._check_body(code, value, shape)
-        # The type `Response` allows any body.
-        if isinstance(value.body, _WITHOUT_FIELDS) or any(each.kind in type(value).__mro__ for each in shape.members()):
-            return value
-        response = copy.copy(value)
-        response.body = self._check_body(code, value.body, shape)
+    def returned(self, value: object) -> object:
+        return _declared_part(value, self._returned)
+
+    def yielded(self, value: object) -> object:
+        return _declared_part(value, self._yielded)
+
+    def row(self, value: object) -> object:
+        return _declared_part(value, self._rows)
+
+    @functools.cached_property
+    def _returned(self) -> ResponseShapes:
+        return response_shapes(return_type(self._function), scope_of(self._function), is_yielded=False)
+
+    @functools.cached_property
+    def _yielded(self) -> ResponseShapes:
+        return response_shapes(return_type(self._function), scope_of(self._function), is_yielded=True)
+
+    @functools.cached_property
+    def _rows(self) -> ResponseShapes:
+        return row_shapes(table_type(self._function), scope_of(self._function))
+
+
+@functools.lru_cache(1024)
+def _own_shape(kind: Any) -> Shape:
+    return response_shapes(kind, {}, is_yielded=False).body
+
+
+def _declared_part(value: object, shapes: ResponseShapes) -> object:
+    """Returns the value to send, and leaves the given one unchanged."""
+    if not isinstance(value, Response):
+        return value if not shapes.bare.has_fields or isinstance(value, _WITHOUT_FIELDS) else _trim(value, shapes.bare)
+    # `typing` records the type of `Response[User](user)` in this attribute.
+    if (kind := getattr(value, "__orig_class__", None)) is not None:
+        value = _trim_response(value, _own_shape(kind))
+    return _trim_response(value, shapes.body) if shapes.body.has_fields else value
+
+
+def _trim_response(response: Response, shape: Shape) -> Response:
+    body = response.body
+    is_encoded = response.json and isinstance(body, _TEXT) and len(body) > 0
+    if not shape.has_fields or (isinstance(body, _WITHOUT_FIELDS) and not is_encoded):
         return response
+    if (trimmed := _trim(body, shape, is_encoded=is_encoded)) is body:
+        return response
+    response = copy.copy(response)
+    response.body = trimmed
+    return response
 
-    def _check_body(self, code: int, body: object, shape: Shape) -> object:
-        search = Search(removes=self._is_strict)
-        try:
-            checked = shape.apply(body, search)
-        except Exception as error:
-            if self._is_strict:
-                raise TrunklineError("BODY_INVALID", f"the body cannot be encoded: {describe(error)}") from error
-            return body
-        if search.found and not self._is_strict:
-            self._sent.report(code, search)
-        # The JSON form of a date is a string, which would be sent as text.
-        return checked if isinstance(checked, dict | list) else body
+
+def _trim(body: Any, shape: Shape, *, is_encoded: bool = False) -> object:
+    search = Search()
+    try:
+        trimmed = shape.apply(
+            json.loads(body if isinstance(body, str) else bytes(body)) if is_encoded else body, search
+        )
+    except Exception as error:
+        raise TrunklineError("BODY_INVALID", f"the body cannot be encoded: {describe(error)}") from error
+    for _, finding in search.found:
+        if isinstance(finding, Misfit):
+            raise TrunklineError("BODY_INVALID", finding.problem)
+    if is_encoded and not search.found:
+        return body
+    # The JSON form of a date is a string, which would be sent as text.
+    return trimmed if isinstance(trimmed, dict | list) else body

@@ -249,10 +249,10 @@ class Upstream:
             raise TypeError(f"a handler must yield {type(result).__name__} instead of returning it")
 
     def _encode_returned(self, value: object) -> Output:
-        return _encode(self.handler.undeclared.check_response(self.route.code, value, is_yielded=False))
+        return _encode(self.handler.undeclared.returned(value))
 
     def _encode_yielded(self, value: object) -> Output:
-        return _encode(self.handler.undeclared.check_response(self.route.code, value, is_yielded=True))
+        return _encode(self.handler.undeclared.yielded(value))
 
     async def _stream(self, values: AsyncIterable[Any], encode: Callable[[object], Output] | None) -> None:
         # The request is accepted when the generator first waits or yields, so an exception before that refuses it.
