@@ -83,14 +83,7 @@ export function checkServes(document: JsonDocument, at: Path, service: Dictionar
         [...at, 'serves'],
         'this service has only relays, so set "serves" at the dispatcher to which the providers connect',
       );
-    return;
   }
-  const isRing = own(asDictionary(own(options, 'keep')), 'ring') !== undefined;
-  if (isRing && isPositive(own(options, 'failoverAfter')) && conflict === undefined && !isRelayed)
-    document.warn(
-      at,
-      'a move by "failoverAfter" loses events without a gap; set "serves": "events", unless the next provider sends them again',
-    );
 }
 
 export function checkOrder(document: JsonDocument, at: Path, service: Dictionary, defaults: Dictionary): void {

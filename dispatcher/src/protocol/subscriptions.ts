@@ -17,6 +17,7 @@ import type { Peer, Refusal } from '../peers/peer.js';
 import type { Overflow } from '../routing/service.js';
 import { noteCall } from '../streams/answers/calls.js';
 import { callerLeaves, callOutlasted, confirmCallers } from '../streams/answers/detaching.js';
+import { noteWaiting, reportedWaiting, reviewWaiting } from '../streams/answers/waiting.js';
 import { type Attempt, Command } from '../streams/commands/command.js';
 import { checkKind } from '../streams/commands/commands.js';
 import { keepOutcome, keyedCallId } from '../streams/commands/keyed-call.js';
@@ -183,7 +184,10 @@ export class Subscriptions {
   idle(peer: Peer, batch: Uint8Array, at: number): void {
     const member = peer.requests.get(readU32(batch, at + OFFSET.line));
     if (!(member instanceof StreamMember) || member.requestCount > 1) return;
-    member.lane.stream.ensureLinger().setIdle(member, readU53(batch, at + OFFSET.sequence) !== StreamUse.IN_USE);
+    const use = readU53(batch, at + OFFSET.sequence);
+    const waiting = reportedWaiting(use);
+    if (waiting === undefined) member.lane.stream.ensureLinger().setIdle(member, use !== StreamUse.IN_USE);
+    else noteWaiting(member, waiting);
   }
 
   private subscribe(incoming: IncomingRequest): void {
@@ -293,6 +297,7 @@ export class Subscriptions {
     // Only the client's node counts a request.
     if (peer.principal !== NODE) member.track(request, firstStage(peer, fields));
     noteCall(peer, fields);
+    reviewWaiting(stream, fields.call ? 'call' : 'subscriber');
     noteMirror(member, fields);
     return member;
   }

@@ -4,7 +4,7 @@ import type { QueueName } from '../queues/declaration.js';
 
 export { type Keep, type Overflow, overflows } from '../options/tables/streams.js';
 
-/** What the streams of a service are. A `plain` service declares nothing, and retains no state. */
+/** What the streams of a service are. A `plain` service has cached answers, or relays what it does not declare. */
 export type Kind = 'value' | 'events' | 'table' | 'call' | 'command' | 'push' | 'plain';
 
 /**
@@ -16,7 +16,7 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly from: number;
   readonly to: number;
   readonly name: string;
-  /** Derived from `serves`, `push` and `keep`. */
+  /** See `kindOf`. */
   readonly kind: Kind;
   /**
    * Either `dynamic`, for providers that connect and offer the code, or the addresses of static providers in order of
@@ -44,10 +44,17 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
 /** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */
 export const declaresRuns = ({ kind }: ServiceDefinition): boolean => kind === 'call' || kind === 'command';
 
+/** Whether the service has `"serves": "events"`. Without it, its streams may also be finite, or calls. */
+export const declaresEvents = ({ serves }: ServiceDefinition): boolean => serves === 'events';
+
+/** Whether the service neither declares what it serves nor retains a state. */
+export const isUndeclared = (definition: ServiceDefinition): boolean =>
+  definition.kind === 'plain' || (definition.kind === 'events' && !declaresEvents(definition));
+
 /** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */
-export function declarationOf({ kind, perUser }: ServiceDefinition): string {
-  const name = kind === 'plain' ? 'stream' : kind;
-  return perUser ? `${name} per user` : name;
+export function declarationOf(definition: ServiceDefinition): string {
+  const name = isUndeclared(definition) ? 'stream' : definition.kind;
+  return definition.perUser ? `${name} per user` : name;
 }
 
 export interface RecordDefinition {

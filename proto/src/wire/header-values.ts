@@ -74,6 +74,10 @@ export const StaleKind = {
 export const StreamUse = {
   IN_USE: 0,
   IDLE: 1,
+  /** These three say who waits for the stream's outcome, and leave it idle or in use (M-239). */
+  CALLER_WAITS: 2,
+  READERS_WAIT: 3,
+  NOBODY_WAITS: 4,
 } as const;
 
 /** The `sequence` of an AGAIN that asks a client to find another dispatcher (§23.3, §23.4). */

@@ -2,7 +2,7 @@ import { Flag, OFFSET, payload, RoutesQuery, readU32, readU53, type Session, Typ
 import { Relay } from '../../protocol/relay/relay.js';
 import { type Continuation, RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
-import { NEW_RUN } from '../../streams/delivery/announcements.js';
+import { isInterruption } from '../../streams/delivery/announcements.js';
 import { discardKeys } from '../../streams/retained/outdated-keys.js';
 import { RingHistory } from '../../streams/retained/ring.js';
 import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
@@ -200,7 +200,7 @@ class NodeRequest extends RelayRequest {
     }
     if (last <= stream.sequence) return false;
     const isSameOwner = !isOtherTerm(stream.sequence, last);
-    if (reason === 'source' || reason === NEW_RUN) {
+    if (reason === 'source' || isInterruption(reason)) {
       if (!isSameOwner) state.reach(last - 1);
       reportLoss(stream, 0, reason, last);
     } else if (isSameOwner && (count > 0 || !this.reading)) reportLoss(stream, count, 'history', last);

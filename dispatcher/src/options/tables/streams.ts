@@ -156,7 +156,7 @@ export const serviceOptions = {
     .convert(unlessZero),
   retry: either(
     `true, false, or ${BACKOFF_TITLE}`,
-    'Whether the dispatcher [requests a stream again](providers.md#retrying-failed-streams) after a retryable refusal or end: `true`, `false`, or an object with backoff options. The backoff starts at 1 second by default.',
+    'Whether the dispatcher [requests a stream again](providers.md#retrying-failed-streams) after an exception of its handler, or a retryable refusal or end: `true`, `false`, or an object with backoff options. The backoff starts at 1 second by default.',
     flag(''),
     retryBackoff,
   )
@@ -218,7 +218,7 @@ export const ownServiceOptions = {
   ).having({ defaultText: '`false`' }),
   serves: choice(
     ['calls', 'events', 'commands'],
-    '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares that providers [send events](providers.md#events), so that each restart or failover of a handler is reported as a gap. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
+    '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares [events](providers.md#events) that never end, so that exceptions are retried and a gap also precedes the first event. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
   ),
   maxWait: duration(
     'With `"serves": "commands"`, the time within which a command must [start](commands.md#order-and-overload). Otherwise it fails with a retryable error.',

@@ -1,6 +1,7 @@
 import { BEHIND, keyBytes, payload } from '@trunkline/proto/internal';
 import type { Missing, Upstream } from '../../providers/upstream.js';
-import { NEW_RUN } from '../../streams/delivery/announcements.js';
+import type { Waiting } from '../../streams/answers/waiting.js';
+import { isInterruption } from '../../streams/delivery/announcements.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
 import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
@@ -51,6 +52,8 @@ export class RelayRequest {
   isLoadedBySnapshot = false;
   /** Whether the upstream dispatcher has been asked to refuse the request if it is still unserved. */
   isRetracted = false;
+  /** Who the upstream dispatcher believes to be waiting. */
+  waiting: Waiting = 'none';
   /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
   noticeText = '';
@@ -164,9 +167,12 @@ export class RelayRequest {
     const stream = streamOf(this.upstream);
     this.position.advance(last);
     this.position.countMissed(gap);
-    reportLoss(stream, count, reason === 'source' || reason === NEW_RUN ? reason : undefined);
+    // The responses of a service with `cache` are an answer, which a new run sends again.
+    if (isInterruption(reason) && stream.service.answers !== undefined) return false;
+    const isAtProvider = reason === 'source' || isInterruption(reason);
+    reportLoss(stream, count, isAtProvider ? reason : undefined);
     this.hasSnapshotGap ||= this.reading;
-    if (!this.reading || last > 0 || stream.status !== 'pending') return reason !== 'source' && reason !== NEW_RUN;
+    if (!this.reading || last > 0 || stream.status !== 'pending') return !isAtProvider;
     // The first snapshot is incomplete, and a second one would be too.
     if (stream.isTable) stream.history!.markIncomplete(stream.sequence);
     else stream.history?.markShortened();

@@ -20,6 +20,8 @@ import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
 import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
+import { affects, WAITING_REPORTS, type WaitingChange, waitingOf } from '../../streams/answers/waiting.js';
+import { isInterruption } from '../../streams/delivery/announcements.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { firstResponse } from '../../streams/status/event-runs.js';
 import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
@@ -160,6 +162,19 @@ export class Relay implements RelayPort {
     this.requests.set(request.id, request);
     request.hasRemovals = this.sendRequest(session, request, start);
     if (streamOf(upstream)?.linger?.isUnused) this.sendIdle(upstream, true);
+    request.waiting = isForwardedAsCall(streamOf(upstream)) ? 'caller' : 'none';
+    this.reviewWaiting(upstream, 'call');
+  }
+
+  reviewWaiting(upstream: Upstream, change: WaitingChange): void {
+    const { generation, stream } = upstream;
+    const request = this.requests.get(generation);
+    if (request === undefined || !affects(change, request.waiting)) return;
+    const waiting = waitingOf(streamOf(upstream));
+    if (waiting === request.waiting) return;
+    request.waiting = waiting;
+    const sequence = WAITING_REPORTS[waiting];
+    this.peer?.session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence });
   }
 
   /** Returns whether the REQUEST has the option `removals`. */
@@ -363,7 +378,8 @@ export class Relay implements RelayPort {
 
   private missed(request: RelayRequest, gap: payload.Gap): void {
     // A node's first request always has a gap up to the start of the current run, which does not affect the answer.
-    if (gap.last === 0 || gap.reason !== 'history') streamOf(request.upstream).answerLog?.lose();
+    const isInAnswer = gap.last === 0 || (gap.reason !== 'history' && !isInterruption(gap.reason));
+    if (isInAnswer) streamOf(request.upstream).answerLog?.lose();
     if (request.missed(gap)) this.resync(request.upstream);
   }
 

@@ -1,7 +1,7 @@
 // What a dispatcher tells its edges about its services (PROTOCOL.md §48).
 import type { payload } from '@trunkline/proto/internal';
 import type { AccessRole } from '../../access/role.js';
-import type { Keep, ServiceDefinition } from '../../routing/service.js';
+import { declaresEvents, type Keep, type ServiceDefinition } from '../../routing/service.js';
 import { type CodeRange, MAX_ROUTES, type Piece, within } from './relay-routes.js';
 
 export type ServiceFacts = Readonly<payload.ServiceFacts>;
@@ -22,9 +22,10 @@ export const isStateMode = (mode: string): boolean => mode === 'last' || mode ==
 const shortened = (name: string): string => name.slice(0, MAX_NAME).toWellFormed();
 
 /** Pushes are events unless the service retains them as a state. */
-function servesOf({ kind, keep }: ServiceDefinition): string {
+function servesOf(service: ServiceDefinition): string {
+  const { kind, keep } = service;
   if (kind === 'call') return 'calls';
-  return kind === 'events' || (kind === 'push' && !isStateMode(keep.mode)) ? 'events' : '';
+  return declaresEvents(service) || (kind === 'push' && !isStateMode(keep.mode)) ? 'events' : '';
 }
 
 /** Returns the kind that an upstream dispatcher declares, if any. */

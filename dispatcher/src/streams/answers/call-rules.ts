@@ -30,6 +30,12 @@ export function hasOnlyCalls(stream: Stream, except?: StreamMember): boolean {
   return true;
 }
 
+/** Whether only clients of this dispatcher call the stream. The call of another dispatcher can gain subscribers. */
+export function hasOnlyDirectCallers(stream: Stream): boolean {
+  for (const { members } of stream.allLanes()) if (!members.every(({ isCaller }) => isCaller)) return false;
+  return stream.members > 0;
+}
+
 function hasDirectCaller(stream: Stream): boolean {
   for (const { members } of stream.allLanes()) {
     for (const member of members) {

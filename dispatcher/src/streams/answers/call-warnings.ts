@@ -1,6 +1,7 @@
 // Tells the operator about calls that a declaration or a higher limit would have saved.
 import { Throttle } from '../../access/throttle.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { declaresEvents, isUndeclared } from '../../routing/service.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 
@@ -30,13 +31,13 @@ function warn({ core, service, code }: Stream, upstream: Upstream | undefined, t
 /** Called before `ParallelCalls` gives up a call that has outlasted its callers. */
 export function warnOfCancelledCall(stream: Stream): void {
   const running = stream.upstreams.find(({ isAtHandler }) => isAtHandler);
-  if (stream.service.definition.kind === 'plain') warn(stream, running, CANCELLED);
+  if (isUndeclared(stream.service.definition)) warn(stream, running, CANCELLED);
 }
 
 /** Called when a call has timed out. */
 export function warnOfMissingResponse(stream: Stream): void {
   const { status, messagesIn, isTable, service, upstreams } = stream;
-  if (status !== 'live' || messagesIn > 0 || isTable || service.definition.kind === 'events') return;
+  if (status !== 'live' || messagesIn > 0 || isTable || declaresEvents(service.definition)) return;
   const accepted = upstreams.find(({ isAccepted }) => isAccepted);
   warn(stream, accepted, NO_RESPONSE);
 }

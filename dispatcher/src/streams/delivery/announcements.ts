@@ -19,6 +19,12 @@ export const NOWHERE = { count: 0, first: 0, last: 0 };
 /** The reason of a GAP for a new run of a handler of events. Only other dispatchers receive it (PROTOCOL.md §39). */
 export const NEW_RUN = 'restart';
 
+/** Like `NEW_RUN`, for the end of an outage that the handler has reported. */
+export const OUTAGE = 'outage';
+
+/** Whether a gap stands for events that a handler has missed, as opposed to responses that it has sent. */
+export const isInterruption = (reason: string): boolean => reason === NEW_RUN || reason === OUTAGE;
+
 const COMPLETED = payload.end.encode({ code: 'COMPLETED', message: '' });
 
 export function announceGap(stream: Audience, missed: Omit<payload.Gap, 'request'>): void {
@@ -29,11 +35,12 @@ export function announceLaneGap(lane: Lane, missed: Omit<payload.Gap, 'request'>
   lane.flush();
   // For subscribers with a filter, report the count as unknown (0), because the lost responses might not have matched.
   const message = gapMessage(lane, { ...missed, count: lane.consecutive ? missed.count : 0 });
-  const isNewRun = missed.reason === NEW_RUN;
-  const forClients = isNewRun ? gapMessage(lane, { ...missed, reason: 'history' }) : message;
+  const sparesCalls = isInterruption(missed.reason);
+  const reason = missed.reason === NEW_RUN ? 'history' : 'source';
+  const forClients = sparesCalls ? gapMessage(lane, { ...missed, reason }) : message;
   for (const member of lane.members) {
-    // The new run answers a call from its beginning.
-    if (isNewRun && member.isCaller) continue;
+    // A caller has lost no part of its answer.
+    if (sparesCalls && member.isCaller) continue;
     if (member.counter?.disconnected) member.counter.count++;
     else if (member.answered) member.sendControl(member.peer.isDownstream ? message : forClients);
   }

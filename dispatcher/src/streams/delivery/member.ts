@@ -7,6 +7,7 @@ import type { Missed, Subscriber } from '../../peers/outbox/recipient.js';
 import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
 import type { Peer, Refusal } from '../../peers/peer.js';
 import type { Overflow } from '../../routing/service.js';
+import { reviewWaiting } from '../answers/waiting.js';
 import { requestLeft } from '../outcomes/request-progress.js';
 import { TrackedRequests } from '../outcomes/tracked-requests.js';
 import { LastPerKeyHistory } from '../retained/retention.js';
@@ -96,7 +97,14 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
       this.start = undefined;
     } else if (this.others?.delete(request) && this.others.size === 0) this.others = undefined;
     this.lane.stream.state.parallel?.review();
-    return this.first !== 0 || this.others !== undefined;
+    if (this.first === 0 && this.others === undefined) return false;
+    this.reviewWaiting();
+    return true;
+  }
+
+  private reviewWaiting(): void {
+    const { calls, isDownstream } = this.peer;
+    if (calls !== undefined || isDownstream) reviewWaiting(this.lane.stream, 'left');
   }
 
   hasRequest(request: number): boolean {
@@ -170,6 +178,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     if (this.counter?.disconnected) stream.service.leftovers.disconnected.delete(this);
     if (this.index >= 0) this.peer.deltas?.forget(this.lane.line);
     stream.leave(this);
+    this.reviewWaiting();
   }
 
   /**

@@ -131,9 +131,15 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
 /** Returns the `position` of ACCEPTED (M-115). Another node needs the last interruption for its own subscribers. */
 function positionOf({ member, start, resumption, source }: Joining): number {
   const { lane } = member;
-  if (!isLate(member))
-    return isNode(member) ? Math.max(0, interruptedAt(lane.stream, readsEvents(member, start))) : firstOfRun(member);
+  if (!isLate(member)) return isNode(member) ? lastInterruption(member, start) : firstOfRun(member);
   return source !== undefined && (isResuming(resumption) || start.from === AFTER) ? lane.findPosition() : 0;
+}
+
+/** A node's snapshot does not show where a gap of unknown size has taken a sequence number among events. */
+function lastInterruption(member: StreamMember, start: Start): number {
+  const { stream } = member.lane;
+  const beforeGap = servesEvents(stream) ? stream.continuity.uncountedUpTo - 1 : 0;
+  return Math.max(0, beforeGap, interruptedAt(stream, readsEvents(member, start)));
 }
 
 /** Returns the first sequence number of an answer, by which a relay recognizes the run. It is 0 for others. */
@@ -318,7 +324,8 @@ function lossOf(member: StreamMember, start: Start, source: ResponseSource | und
   const last = source === undefined ? stream.sequence : Math.max(source.dropped, replaced);
   let count = last > after ? last - after - (history?.countRetained(after, last) ?? 0) : 0;
   if (count > 0 && member.takesPositions) count = countLost(member, start, source, count);
-  if (count > 0 && after < stream.continuity.uncountedUpTo) count = UNKNOWN;
+  const { uncountedUpTo, runBeganAt } = stream.continuity;
+  if (count > 0 && (after < uncountedUpTo || (after <= runBeganAt && servesEvents(stream)))) count = UNKNOWN;
   // In a cluster, sequence numbers continue across owner changes and reopened streams, but do not count what was missed.
   const continuousSince = stream.cluster?.continuousSince ?? 0;
   if (after < continuousSince && (after > 0 || count > 0 || isNode(member))) {

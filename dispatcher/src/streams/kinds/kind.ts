@@ -26,6 +26,10 @@ export interface StreamKind {
   providerWithdrew(stream: Stream, upstream: Upstream): void;
   /** Called when a handler starts, before the stream's status changes. */
   runStarted(stream: Stream, upstream: Upstream): void;
+  /** Called when a provider ends an outage that it has reported, before the stream's status changes. */
+  outageEnded(stream: Stream, upstream: Upstream): void;
+  /** Whether the service is declared to last, so that an exception of its handler need not end the stream. */
+  retriesExceptions(stream: Stream): boolean;
   /** Whether a handler that has accepted the request still owes what the service's `deadline` limits. */
   isUnfinished(stream: Stream, upstream: Upstream): boolean;
 

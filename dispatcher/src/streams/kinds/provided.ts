@@ -1,4 +1,4 @@
-import { hasOnlyCalls } from '../answers/call-rules.js';
+import { endsWithAnswer, hasOnlyCalls } from '../answers/call-rules.js';
 import { assignProviders } from '../assignment.js';
 import { lingerTime } from '../linger.js';
 import { failOver } from '../status/failover.js';
@@ -23,6 +23,10 @@ export const provided: StreamKind = {
   },
 
   runStarted() {},
+
+  outageEnded() {},
+
+  retriesExceptions: (stream) => stream.service.definition.retry !== undefined && !endsWithAnswer(stream),
 
   isUnfinished(stream) {
     if (stream.answerLog !== undefined) return true;

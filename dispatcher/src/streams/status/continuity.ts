@@ -1,6 +1,6 @@
 // Events that interrupt a stream's responses: losses before they reach this dispatcher, and new runs of the handler.
 import type { payload } from '@trunkline/proto/internal';
-import { announceGap, NEW_RUN, NOWHERE } from '../delivery/announcements.js';
+import { announceGap, isInterruption, NEW_RUN, NOWHERE } from '../delivery/announcements.js';
 import type { Stream } from '../stream.js';
 
 /** Where a stream's responses are not continuous. Allocated with the first such place. */
@@ -23,13 +23,15 @@ export class Continuity {
   hasJoinedLate = false;
   /** Whether subscribers may hold keys of an earlier run that the current one has yet to confirm. */
   hasUnconfirmedKeys = false;
+  /** Number of interruptions that have preceded the stream's first response. Each takes a sequence number. */
+  leadingGaps = 0;
   /** The time of a gap whose loss lasts until the first event of a run, in ms. */
   openGapAt: number | undefined = undefined;
 }
 
 export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 
-/** Whether the service has `"serves": "events"`, here or at an upstream dispatcher. */
+/** Whether the service serves events, here or at an upstream dispatcher. */
 export const servesEvents = (stream: Stream): boolean =>
   stream.service.definition.kind === 'events' || stream.relayedKind === 'events';
 
@@ -42,7 +44,9 @@ export function reportGap(stream: Stream, missed: Omit<payload.Gap, 'request'>, 
   if (stream.status !== 'pending') {
     const { core, code } = stream;
     stream.answerLog?.lose();
-    core.failures.note(isCertain ? 'gap' : 'interruption', isCertain ? missed.reason : '', code);
+    // Every healthy stream of declared events begins with such a gap.
+    const isOpening = isInterruption(missed.reason) && stream.continuity.leadingGaps === stream.messagesIn;
+    if (!isOpening) core.failures.note(isCertain ? 'gap' : 'interruption', isCertain ? missed.reason : '', code);
     if (isCertain) core.lostAt = core.roughNow();
   }
   announceGap(stream, missed);
@@ -81,6 +85,7 @@ export function reportLoss(
 ): void {
   const first = stream.sequence + 1;
   const continuity = stream.ensureContinuity();
+  if (isInterruption(reason) && continuity.leadingGaps === stream.messagesIn) continuity.leadingGaps++;
   stream.sequence = last;
   continuity.lostUpTo = last;
   continuity.skippedUpTo = last;

@@ -1,6 +1,6 @@
-// The service option `"serves": "events"`: a new run of a handler misses the events before it (PROTOCOL.md §39).
+// The gaps of events: a handler misses those before its run, and those during an outage (PROTOCOL.md §39).
 import type { Upstream } from '../../providers/upstream.js';
-import { NEW_RUN } from '../delivery/announcements.js';
+import { NEW_RUN, OUTAGE } from '../delivery/announcements.js';
 import type { Stream } from '../stream.js';
 import { reportLoss, reportUnknownGap, servesEvents } from './continuity.js';
 
@@ -12,7 +12,8 @@ const firstRuns = new WeakSet<Upstream>();
  * new runs.
  */
 export function replacesRun(stream: Stream, upstream: Upstream): boolean {
-  if (upstream.servedBy !== 'handler' || firstRuns.delete(upstream)) return false;
+  const { servedBy } = upstream;
+  if (servedBy === 'dispatcher' || servedBy === 'table' || firstRuns.delete(upstream)) return false;
   if (stream.status !== 'pending') return true;
   for (const other of stream.upstreams)
     if (other.state === 'queued' || other.state === 'requested') firstRuns.add(other);
@@ -28,11 +29,19 @@ export function reportRunGap(stream: Stream): void {
   expectFirstEvent(stream);
 }
 
-const awaitsFirstEvent = (stream: Stream): boolean => stream.upstreams.some(({ hasResponded }) => !hasResponded);
+/** The end of the outage shows that the feed is connected, so this gap also stands for the one before a first event. */
+export function reportOutageGap(stream: Stream, upstream: Upstream): void {
+  reportLoss(stream, 0, OUTAGE);
+  stream.source?.skipSequence();
+  if (!awaitsFirstEvent(stream, upstream)) stream.ensureContinuity().openGapAt = undefined;
+}
+
+const awaitsFirstEvent = (stream: Stream, except?: Upstream): boolean =>
+  stream.upstreams.some((each) => !each.hasResponded && each !== except);
 
 /**
- * Called after a gap for a new run, or for an absence during which one may have started. A run can accept its request
- * before its feed connects, so only an event shows that it has stopped missing them.
+ * Called when a run starts, or after an absence during which one may have started. A run can accept its request before
+ * its feed connects, so only an event shows that it has stopped missing them.
  */
 export function expectFirstEvent(stream: Stream): void {
   if (servesEvents(stream) && awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt ??= stream.core.now();
@@ -45,6 +54,8 @@ export function firstResponse(stream: Stream, upstream: Upstream): void {
   upstream.hasResponded = true;
   if (openGapAt === undefined) return;
   if (!awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt = undefined;
+  // The response ends the outage, which has its own gap.
+  if (upstream.servedBy === 'handler' && stream.source?.endsOutage(upstream)) return;
   // An event that has arrived together with the acceptance is older than the gap.
   if ((state === 'live' || state === 'stale') && provider.session!.lastReceived > openGapAt) reportRunGap(stream);
 }

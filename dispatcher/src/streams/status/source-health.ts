@@ -4,6 +4,7 @@ import type { Provider } from '../../providers/provider.js';
 import { type Ending, isSuccess, type Upstream } from '../../providers/upstream.js';
 import { backoffDelay } from '../../queues/index.js';
 import { failsWithoutRetry } from '../answers/call-rules.js';
+import { waitingOf } from '../answers/waiting.js';
 import type { Stream } from '../stream.js';
 import { reportLoss } from './continuity.js';
 import { reportMove } from './moves.js';
@@ -17,6 +18,9 @@ const MERGE_GAPS_WITHIN = 1000;
 const DEFAULT_RETRY = retryBackoff.read({});
 /** The codes of exceptions with which a handler has not refused its request. */
 const FAILURES: readonly Ending['code'][] = ['HANDLER_FAILED', 'TIMEOUT', 'DISCONNECTED'];
+
+/** The codes with which a handler ends its stream on purpose. A table's handler has the same refusals. */
+const DELIBERATE: readonly Ending['code'][] = ['COMPLETED', 'EXITED', 'REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
 
 const AWAITS_STATE = 'waiting for the current state from the next provider';
 export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
@@ -54,6 +58,8 @@ export class SourceHealth implements TimerOwner {
   private sequenceAtRetry = 0;
   private gapSequence = -1;
   private gapTime = 0;
+  /** The gap with which the last outage ended. */
+  private outageGap: { readonly sequence: number; readonly at: number } | undefined = undefined;
   /** The reason with which an upstream dispatcher that the stream has left reported a silence. */
   private relayedSilence: string | undefined = undefined;
   private recovery: Recovery | undefined = undefined;
@@ -143,7 +149,8 @@ export class SourceHealth implements TimerOwner {
     this.isSilent = false;
     if (isSilent) this.watchSilence();
     // An upstream dispatcher ends its outages with STATUS.
-    const wasReported = upstream !== undefined && !upstream.provider.relay && this.reports?.delete(upstream) === true;
+    const wasReported = upstream !== undefined && !upstream.provider.relay && this.isDown(upstream);
+    if (wasReported) this.endOutage(upstream, at);
     if (recovery !== undefined && upstream !== undefined) {
       if (responses > 0) recovery.responded(upstream, responses);
       else recovery.reportedLive(upstream);
@@ -151,10 +158,31 @@ export class SourceHealth implements TimerOwner {
     } else if (isSilent || wasReported) updateStatus(this.stream, SOURCE_CHANGED);
   }
 
+  private endOutage(upstream: Upstream, at: number): void {
+    const owesGap = this.endsOutage(upstream) && !this.followsGap(at);
+    this.report(upstream, undefined);
+    if (!owesGap) return;
+    const { stream } = this;
+    const { sequence } = stream;
+    stream.kind.outageEnded(stream, upstream);
+    if (stream.sequence > sequence) this.outageGap = { sequence: stream.sequence, at };
+  }
+
+  /** Whether a provider's next response ends an outage. A handler that is only delayed has had none. */
+  endsOutage(upstream: Upstream): boolean {
+    return this.isDown(upstream) && upstream.isAccepted;
+  }
+
+  private followsGap(at: number): boolean {
+    return this.stream.sequence === this.gapSequence && at - this.gapTime < MERGE_GAPS_WITHIN;
+  }
+
   /** Reports a provider's gap to the subscribers. A provider may report every single response that it drops. */
   gap(at: number): void {
     const { stream } = this;
-    if (stream.sequence === this.gapSequence && at - this.gapTime < MERGE_GAPS_WITHIN) return;
+    // A provider may end its outage first, and report the loss in the same batch.
+    const isReported = this.outageGap?.sequence === stream.sequence && this.outageGap.at === at;
+    if (isReported || this.followsGap(at)) return;
     reportLoss(stream, 0, 'source');
     this.gapSequence = stream.sequence;
     this.gapTime = at;
@@ -363,6 +391,10 @@ export function isRetried(stream: Stream, upstream: Upstream, ending: Ending): b
   // A handler that starts during an outage is likely to fail, whereas the one that it replaces would have recovered.
   if (source !== undefined && !failsWithoutRetry(stream) && source.returnsAfter(upstream, ending)) return true;
   if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
+  const hasFailed = upstream.servedBy === 'handler' && (retryable === true || !DELIBERATE.includes(code));
+  // A stream that fails before its acceptance may have invalid params, and a retry would make a caller wait in vain.
+  if (hasFailed && stream.status !== 'pending' && stream.kind.retriesExceptions(stream) && waitingOf(stream) === 'none')
+    return true;
   if (failover?.isCausedByOutage && !failsWithoutRetry(stream)) return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
   return completeness?.isRefetching === true && upstream.servedBy === 'handler' && FAILURES.includes(code);

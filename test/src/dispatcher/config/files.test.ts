@@ -85,7 +85,7 @@ test("the schema's defaults are the defaults in code", () => {
   const short = { ...minimal, services: [{ code: 1 }] };
   assert.deepEqual(parse({ ...short, ...spelledOut, services: [{ code: 1, ...live }] }), parse(short));
   assert.deepEqual(parse(short).services[0], {
-    kind: 'plain',
+    kind: 'events',
     from: 1,
     to: 1,
     name: '1',

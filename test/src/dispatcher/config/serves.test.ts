@@ -37,11 +37,8 @@ test('the option causes a warning on a service that has only relays', () => {
   expectLines(warningsOf({ ...EVENTS, providers: [relay, 'tcp://127.0.0.1:7501'] }), []);
 });
 
-test('a ring with failoverAfter causes a warning where the option is missing and would help', () => {
-  const [ring, defaults] = [{ code: 1, keep: { ring: 5 } }, { failoverAfter: '1s' }];
-  expectLines(warningsOf(ring, defaults), [/set "serves": "events"/]);
-  for (const options of [EVENTS, { cache: '1s' }, { push: true }, { providers: [relay] }, { failoverAfter: '0s' }])
-    expectLines(warningsOf({ ...ring, ...options }, defaults), []);
+test('a ring with failoverAfter needs no declaration', () => {
+  expectLines(warningsOf({ code: 1, keep: { ring: 5 } }, { failoverAfter: '1s' }), []);
 });
 
 test('calls need a deadline, and exclude a retained state, pushes and sources', () => {

@@ -48,7 +48,7 @@ test("a handler's state starts over with the provider", async () => {
   provide();
   await system.advance(2000);
   await send('a1 a2');
-  assert.deepEqual(seen, ['a1', 'a1']);
+  assert.deepEqual(seen, ['a1', 'gap history', 'gap history', 'a1']);
 });
 
 test('a handler chooses recipients, and cannot change a body or the list of members', async () => {

@@ -56,7 +56,7 @@ test('failover moves streams away from a provider that does not answer probes', 
   await made.settle();
   assert.deepEqual(
     subscriber.take().map(({ type, fields }) => `${type} ${fields.state ?? ''}`),
-    ['ACCEPTED ', 'STATUS stale', 'STATUS live', 'RESPONSE '],
+    ['ACCEPTED ', 'STATUS stale', 'GAP ', 'STATUS live', 'RESPONSE '],
   );
 });
 

@@ -136,8 +136,10 @@ for (const [where, start] of [
     assert.deepEqual(await join({ start: 'live' }), []);
     await send(feed, 4, 6);
     assert.deepEqual(await join(), [GAP, ...range(3, 6)]);
-    await send(feed, 7, 7);
-    assert.deepEqual(await join(), range(3, 7));
+    // A relay cannot tell where in its first snapshot the events are missing.
+    const first = where === 'a relay' ? 4 : 3;
+    await send(feed, 7, first + 4);
+    assert.deepEqual(await join(), range(first, first + 4));
   });
 
   test(`a shortened ring fails no call at ${where} or upstream`, async () => {

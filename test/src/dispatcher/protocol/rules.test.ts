@@ -181,8 +181,9 @@ test('rules 6 and 7: a restarted provider gets its streams back in a new generat
       ['ACCEPTED', undefined, 0],
       ['RESPONSE', 'old', 1],
       ['STATUS', 'stale', 1],
-      ['STATUS', 'live', 1],
-      ['RESPONSE', 'new', 2],
+      ['GAP', undefined, 0],
+      ['STATUS', 'live', 2],
+      ['RESPONSE', 'new', 3],
     ].map(([type, what, sequence]) => [type, what ?? '', sequence]),
   );
 });

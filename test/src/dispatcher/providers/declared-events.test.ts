@@ -57,7 +57,7 @@ for (const [where, start] of topologies) {
     });
   }
 
-  test(`a run whose first event accepts the request has one gap, and a first run has none ${where}`, async () => {
+  test(`a run whose first event accepts the request has one gap, like a first run ${where}`, async () => {
     const topology = await start(EVENTS, RING);
     let answers = true;
     const requests = await topology.provide(() => (answers ? undefined : new Promise(() => {})));
@@ -66,17 +66,17 @@ for (const [where, start] of topologies) {
     answers = false;
     await restart(topology, requests);
     await send(topology, requests, 'b', 'c');
-    assert.equal(seen(), 'a gap b c');
+    assert.equal(seen(), 'gap a gap b c');
   });
 
-  test(`a new run is no gap without the option ${where}`, async () => {
+  test(`without the option, only a first run has no gap ${where}`, async () => {
     const topology = await start({ ...RING, retry: true }, RING);
     const requests = await topology.provide();
     const seen = read(topology.client());
     await send(topology, requests, 'a');
     await restart(topology, requests);
     await send(topology, requests, 'b');
-    assert.equal(seen(), 'a b');
+    assert.equal(seen(), 'a gap gap b');
   });
 
   test(`a move by failoverAfter reports its gap before the stream is live ${where}`, async () => {
@@ -87,7 +87,7 @@ for (const [where, start] of topologies) {
     await send(topology, primary, 'a');
     primary[0]!.stale('down');
     await topology.advance(2000);
-    assert.deepEqual(seen, ['live', 'a', 'stale: down', 'gap 0 history', 'live', 'b']);
+    assert.deepEqual(seen, ['live', 'gap 0 history', 'a', 'stale: down', 'gap 0 history', 'live', 'b']);
   });
 
   for (const first of ['client', 'nearClient'] as const) {
@@ -165,7 +165,7 @@ for (const [where, start] of topologies) {
   });
 }
 
-test('with the send handler all, only a handler that starts later is a gap', async () => {
+test('with the send handler all, only a handler that starts later has a gap at its start', async () => {
   const topology = await standalone({ ...EVENTS, sendHandler: 'all' });
   const [one, other] = [await topology.provide(), await topology.provide()];
   const seen = read(topology.client());
@@ -174,27 +174,8 @@ test('with the send handler all, only a handler that starts later is a gap', asy
   await send(topology, other, 'b');
   const late = read(topology.client());
   await topology.advance(500);
-  assert.deepEqual([seen(), late()], ['a gap gap b', 'gap a b']);
+  assert.deepEqual([seen(), late()], ['gap a gap gap b', 'gap a b']);
 });
-
-for (const [what, options, isCall, count] of [
-  ['a ring', RING, false, 1],
-  ['declared events', EVENTS, false, 0],
-  ['a call on a ring', RING, true, 0],
-  ['a cached ring', { ...RING, cache: '1m' }, false, 0],
-  ['a value', { keep: 'last' }, false, 0],
-] as const) {
-  test(`restarts of ${what} cause ${count} warnings about the option`, async () => {
-    const topology = await standalone({ ...options, retry: true });
-    const requests = await topology.provide();
-    if (isCall) void topology.client().request(CODE);
-    else read(topology.client());
-    await topology.advance(500);
-    await restart(topology, requests);
-    await restart(topology, requests);
-    assert.equal(topology.system.warnings.filter((line) => line.includes('"serves"')).length, count);
-  });
-}
 
 test('the gaps of runs that fail without an event do not reset the backoff', async () => {
   const { provide, client, advance } = await standalone(EVENTS);

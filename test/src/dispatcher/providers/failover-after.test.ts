@@ -33,7 +33,7 @@ for (const [where, start] of topologies) {
     await advance(2500);
     assert.equal(standby.length, 0);
     await advance(2500);
-    assert.deepEqual(seen, ['stale: down', 'live', 'value']);
+    assert.deepEqual(seen, ['stale: down', 'gap 0 history', 'live', 'value']);
     assert.equal((await call).text(), 'result');
     await advance(15_000);
     assert.deepEqual(
@@ -89,7 +89,7 @@ test('a single provider keeps its stream until a standby connects', async () => 
   await advance(60_000);
   assert.deepEqual(counts(), [1]);
   await provide(works);
-  assert.deepEqual(seen, ['stale: down', 'live', 'value']);
+  assert.deepEqual(seen, ['stale: down', 'gap 0 history', 'live', 'value']);
 });
 
 test('the send handler all keeps every subscription', async () => {

@@ -79,7 +79,7 @@ for (const [keep, gap] of [
     runs[0]!.gap();
     await advance(10_000);
     await send('a3');
-    assert.deepEqual([steady(), runs.length], ['a1, a2, gap 0 source, a3', 1]);
+    assert.deepEqual([steady(), runs.length], ['gap 0, a1, a2, gap 0 source, a3', 1]);
   });
 
   test(`with ${keep}, a second edge reports what the first has replaced`, async () => {
@@ -91,11 +91,11 @@ for (const [keep, gap] of [
     await send('a2', 'a3');
     system.network.restore(EDGE);
     await advance(10_000);
-    assert.match(seen(), /^a1, (gap \d, )+a3$/);
+    assert.match(seen(), /^gap 0, a1, (gap \d, )+a3$/);
   });
 
-  test(`with ${keep}, a reload that declares the events applies to open streams`, async () => {
-    const { system, read, position, send } = await start(keep, { keep: EVENTS.keep });
+  test(`with ${keep}, a reload that turns a value into events applies to open streams`, async () => {
+    const { system, read, position, send } = await start(keep, { keep });
     await send('a1');
     const before = await position();
     await send('a2', 'a3', 'a4');
@@ -119,7 +119,7 @@ for (const [keep, gap] of [
     await advance(5000);
     runs.push(others[0]!);
     await send('a3');
-    assert.match(steady(), /^a1, a2, (gap 0, )+a3$/);
+    assert.match(steady(), /^gap 0, a1, a2, (gap 0, )+a3$/);
   });
 }
 

@@ -177,7 +177,8 @@ for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
     void second.provider.close();
     await world.advance(60_000);
     await serve(B, send('newest'));
-    assert.deepEqual(seen, ['stale', 'live', 'newest']);
+    const gaps = typeof keep === 'string' ? [] : ['gap 0 history'];
+    assert.deepEqual(seen, ['stale', ...gaps, 'live', 'newest']);
   });
 }
 

@@ -42,8 +42,9 @@ for (const kind of ['relay', 'static'] as const) {
           const context = JSON.stringify({ options, warmUp, seen, runs: runs.length });
           assert.deepEqual([subscription.state, seen.at(-1), entries()], ['live', 'primary', [A]], context);
           assert.ok(runs.length <= 6, context);
-          // An accepted stream gets a gap whenever it changes its central dispatcher.
-          assert.ok(kind === 'relay' || !seen.some((event) => event.startsWith('gap')), context);
+          // An accepted stream gets a gap whenever it changes its central dispatcher, and events whenever they change their run.
+          const mayHaveGap = kind === 'relay' || !('keep' in options || 'cache' in options);
+          assert.ok(mayHaveGap || !seen.some((event) => event.startsWith('gap')), context);
         }
       }
     });

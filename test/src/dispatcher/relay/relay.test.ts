@@ -427,7 +427,7 @@ test('marks a new generation at the edge even if the stream never became stale',
   await world.settle();
   assert.deepEqual(
     edge.take().map(({ type }) => type),
-    ['RESPONSE', 'STATUS', 'RESPONSE'],
+    ['RESPONSE', 'GAP', 'STATUS', 'RESPONSE'],
   );
 });
 

@@ -69,7 +69,7 @@ test('a changed provider address affects only the subscriptions of that service'
     said,
     Array(100)
       .fill([
-        ['live', 'stale', 'live'],
+        ['live', 'stale', 'gap 0 history', 'live'],
         ['live', 'item'],
       ])
       .flat(),

@@ -5,7 +5,7 @@ import { CENTRE, CODE, dial, observe, standalone } from '../../support/topologie
 import { minimal, parse } from '../config/helpers.js';
 
 const OPTIONS = {
-  plain: {},
+  plain: { cache: '1m' },
   value: { keep: 'last' },
   table: { keep: 'lastPerKey' },
   events: { serves: 'events' },
@@ -19,6 +19,9 @@ const kindOf = (options: object, defaults: object = {}) =>
 
 test('the options of a service resolve to one kind', () => {
   for (const [kind, options] of Object.entries(OPTIONS)) assert.equal(kindOf(options), kind);
+  assert.equal(kindOf({}), 'events');
+  assert.equal(kindOf({ keep: { ring: 5 } }), 'events');
+  assert.equal(kindOf({ providers: [{ address: 'tcp://127.0.0.1:7599', kind: 'dispatcher' }] }), 'plain');
   assert.equal(kindOf({ keep: { ring: 5 }, cache: '1m' }), 'plain');
   assert.equal(kindOf({ keep: { lastPerKey: 5 } }), 'table');
   assert.equal(kindOf({}, { keep: 'last' }), 'value');

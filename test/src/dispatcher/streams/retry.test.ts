@@ -21,7 +21,8 @@ for (const [where, start] of topologies) {
     await advance(1500);
     requests[3]!.end({ code: 'REFUSED' });
     await advance(5000);
-    assert.deepEqual(seen, ['stale: busy', 'live', 'a', 'stale: cut', 'live', 'a', 'end REFUSED']);
+    const run = ['gap 0 history', 'live', 'a'];
+    assert.deepEqual(seen, ['stale: busy', ...run, 'stale: cut', ...run, 'end REFUSED']);
     assert.equal(requests.length, 4);
   });
 

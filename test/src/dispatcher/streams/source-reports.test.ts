@@ -26,7 +26,7 @@ for (const [where, start] of topologies) {
     request.stale('timeout');
     request.respond('b');
     await advance(500);
-    const rest = ['stale: 503', 'live', 'gap 0 source', 'stale: timeout', 'live', 'b'];
+    const rest = ['stale: 503', 'gap 0 source', 'live', 'stale: timeout', 'gap 0 source', 'live', 'b'];
     assert.deepEqual(seen, ['live', 'a', 'stale: 429', ...rest]);
     assert.deepEqual(filtered, seen);
     assert.deepEqual(late, rest);
@@ -68,7 +68,7 @@ test('a stale source causes no failover, but the loss of its provider does', asy
   const [peer] = system.dispatchers.get(CENTRE)!.peers.values();
   peer!.session.close('SESSION_LOST', '', true);
   await advance(100);
-  assert.deepEqual(seen, ['stale: down', 'stale: provider lost', 'live', 'a']);
+  assert.deepEqual(seen, ['stale: down', 'stale: provider lost', 'gap 0 history', 'live', 'a']);
 });
 
 test('a relay does not pass a stream between two dispatchers whose source is down', async () => {

@@ -214,7 +214,7 @@ test('an edge deletes the keys that a new run omits, although the central dispat
   keys = ['a'];
   runs[0]!.end({ code: 'REFUSED', retryable: true });
   await advance(2000);
-  assert.deepEqual(far.events, ['+a', '+b', '+a', '-b']);
+  assert.deepEqual(far.events, ['+a', '+b', 'gap', '+a', '-b']);
 });
 
 test('the first subscriber at an edge is accepted as stale if the central dispatcher has no provider', async () => {

@@ -132,6 +132,8 @@ export class Model {
   /** The reasons for which a gap or an error is permitted at present. */
   private causes: Record<Kind, string[]> = { table: [], answer: [], visit: [] };
   private hasHadCause = false;
+  /** Whether the providers have reported an outage, whose end is a gap in events. */
+  hasHadOutage = false;
   /** Whether losses at the provider have been the only reason for a table's handler to start over. */
   hasOnlyLosses = true;
   /** The tables that may keep deleted keys, because a provider has started over without marking the end of its keys. */
@@ -260,7 +262,8 @@ export class Model {
     const isNewEpoch = reason === 'history lost';
     const isExpected =
       view.kind === 'table' ? this.mayLackKeys(view) || this.mayOverflow(view, reason) : this.mayJoinMidway(view, true);
-    if (causes.length === 0 && !isExpected) this.fail(guaranteeOf(view), `${view.name} received a gap without a cause`);
+    const isExplained = causes.length > 0 || isExpected || this.mayFollowOutage(view, reason);
+    if (!isExplained) this.fail(guaranteeOf(view), `${view.name} received a gap without a cause`);
     this.count(`gaps in ${view.kind}s`);
     view.hasGap = true;
     // A role that changes and changes back during a reconnect leaves an ordinary gap.
@@ -401,6 +404,14 @@ export class Model {
     const from = (tier: number) => (tier === view.reader.tier ? view.openedAt : 0);
     const caches = this.path(view).some((periods, tier) => since(periods, from(tier)).every((each) => each.caches));
     return caches && view.delivery === 'broadcast';
+  }
+
+  /** Whether the view reads events, and the gap can be that of an outage, or of a snapshot that spans one. */
+  private mayFollowOutage(view: View, reason: string): boolean {
+    if (!this.hasHadOutage || view.kind !== 'table') return false;
+    const servesEvents = this.tiers[0]!.some(({ keep }) => keep === 'none' || keep === 'ring');
+    const retains = this.path(view).some((tier) => tier.some(({ keep }) => keep !== 'none'));
+    return servesEvents && (reason === 'source' || retains);
   }
 
   /** Whether a snapshot can be incomplete although nothing is wrong at present. */

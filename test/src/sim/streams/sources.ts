@@ -71,6 +71,7 @@ export class Sources {
   setState(state: Sources['state']): void {
     this.stage.trace(`sources are ${state}`);
     this.state = state;
+    if (state === 'stale') this.stage.model.hasHadOutage = true;
     for (const follower of this.followers) follower.sourceChanged();
   }
 }

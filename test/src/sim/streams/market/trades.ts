@@ -31,20 +31,24 @@ export class Trades {
   serve(vendor: Vendor, subscription: Subscription): () => void {
     const { model, sim } = this;
     sim.world.trace(`${vendor.process.name} runs trades ${this.stream}`);
-    let isStarting = model.startRun();
+    const isLater = model.startRun();
+    let isStarting = true;
+    let wasDown = false;
     const startedAt = sim.world.now;
-    const connectsAt = startedAt + (isStarting ? sim.world.dice.pick([0, 500]) : 0);
+    const connectsAt = startedAt + (isLater ? sim.world.dice.pick([0, 500]) : 0);
     let previous = model.newest;
     const send = (n: number) => {
       if (subscription.over) return;
+      wasDown ||= this.down === vendor;
       if (this.down === vendor) return void subscription.stale('the feed is down');
       if (sim.world.now < connectsAt) {
         previous = n;
         for (const view of this.readers.values()) model.missedWhileConnecting(view, n, startedAt);
         return;
       }
-      if (isStarting) model.interrupt();
+      if (isStarting || wasDown) model.interrupt();
       isStarting = false;
+      wasDown = false;
       if (n !== previous + 1) {
         model.interrupt();
         subscription.gap();
