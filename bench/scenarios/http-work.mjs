@@ -16,7 +16,7 @@ const QUICK_PASSES = { warm: 3, measured: 2 };
 const STREAM = { path: '/services/inbox/stream?params.user=USER', greeting: 'event: snapshot' };
 const ECHO = 2;
 const services = [
-  { code: 1, name: 'inbox', push: true },
+  { code: 1, name: 'inbox', push: true, params: { properties: { user: { type: 'string' } }, required: ['user'] } },
   { code: ECHO, name: 'echo' },
   { code: 21, name: 'orders', kind: 'queue' },
 ];

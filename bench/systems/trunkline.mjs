@@ -106,7 +106,18 @@ const trunkline = {
     stream: '/services/inbox/stream?params.user=USER',
     single: '/services/inbox/publish?params.user=USER',
     batch: '/services/inbox/publish',
-    start: (port) => trunkline.start({ http: `127.0.0.1:${port}`, services: [{ code: 1, name: 'inbox', push: true }] }),
+    start: (port) =>
+      trunkline.start({
+        http: `127.0.0.1:${port}`,
+        services: [
+          {
+            code: 1,
+            name: 'inbox',
+            push: true,
+            params: { properties: { user: { type: 'string' } }, required: ['user'] },
+          },
+        ],
+      }),
   },
 
   pages: {

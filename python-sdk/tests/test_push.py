@@ -10,7 +10,8 @@ import trunkline
 from trunkline import PushResult, TrunklineError, _pushing
 
 INBOX, QUEUE = 1, 2
-SERVICES = [{"code": INBOX, "push": True}, {"code": QUEUE, "kind": "queue", "storage": "memory"}]
+PUSHED = {"push": True, "params": {"additionalProperties": {"type": "string"}}}
+SERVICES = [{"code": INBOX, **PUSHED}, {"code": QUEUE, "kind": "queue", "storage": "memory"}]
 
 
 @pytest.fixture
@@ -74,7 +75,7 @@ def test_a_push_to_a_per_user_service_reaches_only_its_user(start_dispatcher):
         {"name": name, "role": role, "sha256": hashlib.sha256(f"token-of-{name}".encode()).hexdigest()}
         for name, role in [("shop", "backend"), ("ada", "user"), ("bob", "user")]
     ]
-    services = [{"code": INBOX, "push": True, "perUser": True}]
+    services = [{"code": INBOX, **PUSHED, "perUser": True}]
     address = start_dispatcher(services=services, access={"roles": roles, "tokens": tokens}).address
     with (
         trunkline.sync.connect(address, token="token-of-shop") as shop,
@@ -137,7 +138,13 @@ def test_a_push_that_names_its_user_needs_a_per_user_service(start_dispatcher, i
     token = "token-of-ada"
     tokens = [{"name": "ada", "role": "all", "sha256": hashlib.sha256(token.encode()).hexdigest()}]
     access = {"roles": roles, "tokens": tokens}
-    dispatcher = start_dispatcher(services=[{"code": INBOX, "push": True, "perUser": is_per_user}], access=access)
+    service = {
+        "code": INBOX,
+        "push": True,
+        "perUser": is_per_user,
+        "params": {"properties": {"room": {"type": "integer"}}},
+    }
+    dispatcher = start_dispatcher(services=[service], access=access)
     with trunkline.sync.connect(dispatcher.address, token=token) as client:
         with pytest.raises(TrunklineError, match="user must be"):
             trunkline.sync.push(client, INBOX, "hi", user="")

@@ -24,6 +24,7 @@ import { addressAt, checkAmqp, checkHttp, checkListen, type Listening } from './
 import { checkParamsSchema } from './params-rules.js';
 import { checkPerUser } from './per-user-rules.js';
 import type { Path } from './problems.js';
+import { checkPush } from './push-rules.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { RelayTokenCheck } from './relays.js';
 import { configurationFile, kindOptions } from './schema.js';
@@ -83,7 +84,7 @@ export function checkRules(document: JsonDocument, options: RuleOptions, files: 
   checkLiveness(document, asDictionary(root.session));
   checkSources(document, root, files);
   checkQueues(document, root, owners);
-  for (const owner of owners) checkPush(document, owner, defaults);
+  for (const owner of owners) checkPush(document, owner.at, owner.options, defaults.options);
   for (const owner of owners) {
     if (isQueue(owner)) continue;
     checkServes(document, owner.at, owner.options, defaults.options);
@@ -172,20 +173,6 @@ function checkRecord(document: JsonDocument, owner: Owner, queues: Set<unknown>)
   if (inside && own(asDictionary(record), 'params') !== undefined && typeof code === 'string') {
     document.report([...at, 'params'], `"params" requires ${singleCode(code)}`);
   }
-}
-
-function checkPush(document: JsonDocument, { at, options }: Owner, defaults: Owner): void {
-  if (own(options, 'push') !== true) return;
-  for (const name of ['providers', 'source', 'cache', 'upstream']) {
-    if (Object.hasOwn(options, name))
-      document.report([...at, name], `a pushed service has no provider; remove "${name}" or "push"`, 'key');
-  }
-  const keep = own(options, 'keep') ?? own(defaults.options, 'keep');
-  if (keep !== 'lastPerKey' && own(asDictionary(keep), 'lastPerKey') === undefined) return;
-  document.report(
-    [...at, Object.hasOwn(options, 'keep') ? 'keep' : 'push'],
-    'a pushed service cannot keep "lastPerKey", because nothing would send its keys again after a restart; serve a table with a "source" or with provideTable, or set another "keep"',
-  );
 }
 
 function checkRecordTarget(document: JsonDocument, at: Path, record: Dictionary): void {

@@ -3,7 +3,8 @@ import { hasType, itemRule, type Rule, shortened } from './rule.js';
 import { choicesOf, fieldNamesOf, innerRule, typesOf } from './shape.js';
 import { Validation } from './validation.js';
 
-function parsed(text: string): unknown {
+/** Returns the JSON value that a text spells, or undefined. */
+export function parsed(text: string): unknown {
   try {
     return decodeParams(new TextEncoder().encode(text));
   } catch {
@@ -33,6 +34,15 @@ export class QueryFields {
       return [name, value];
     });
     return Object.fromEntries(entries);
+  }
+
+  /** Returns the name of a field whose text is `null`, if the schema allows both that value and that string. */
+  ambiguousNull(schema: Rule): string | undefined {
+    const isAmbiguous = (name: string) => {
+      const rule = this.ruleOf(schema, name, (alternative) => this.isCandidate(alternative));
+      return this.accepts(rule, null) && this.accepts(rule, 'null');
+    };
+    return [...this.fields].find(([name, texts]) => texts[0] === 'null' && isAmbiguous(name))?.[0];
   }
 
   private ruleOf(schema: Rule, name: string, isCandidate?: (alternative: Rule) => boolean): Rule {

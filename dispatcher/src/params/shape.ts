@@ -58,6 +58,16 @@ export function choicesOf(rule: Rule): readonly unknown[] | undefined {
   });
 }
 
+/** Returns the only strings that a rule allows, or undefined if it does not list them. */
+export const stringsOf = (rule: Rule): readonly string[] | undefined =>
+  possible(rule, ({ types, allowed }) => {
+    if (allowed !== undefined) return [...allowed.values.values()].filter((value) => typeof value === 'string');
+    return types?.includes('string') === false ? [] : undefined;
+  });
+
+/** Returns a rule, the rules of its `$ref` and `allOf`, and the alternatives of its unions. */
+export const allPartsOf = (root: Rule): Rule[] => fold(root, { own: (rule) => [rule], all: distinct, any: distinct });
+
 /** Returns the first description of a rule or of its parts. */
 export function descriptionOf(rule: Rule): string | undefined {
   const first = (texts: readonly unknown[]) => texts.find((text) => typeof text === 'string');

@@ -43,7 +43,10 @@ export interface PushRouter {
 }
 
 export const notPushed = (code: number, where = ''): TrunklineError =>
-  new TrunklineError('REQUEST_INVALID', `service ${code} takes no posts${where}: set "push": true in its entry`);
+  new TrunklineError(
+    'REQUEST_INVALID',
+    `service ${code} takes no posts${where}: set "push": true and a "params" schema in its entry`,
+  );
 
 export const notForwarded = (code: number): TrunklineError =>
   new TrunklineError(

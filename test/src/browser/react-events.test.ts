@@ -47,7 +47,11 @@ test('useEvents', requires('chromium'), async (t) => {
   const roles = { feed: { provide: 'all' }, user: { subscribe: [1, 2, 4], filter: "key == '' || key == claims.id" } };
   const site = await Site.start(
     t,
-    [{ code: 1, push: true, keep: { ring: 4 } }, { code: 2 }, { code: 4, cache: '1m', linger: '1m' }],
+    [
+      { code: 1, push: true, params: { properties: { room: { type: 'integer' } } }, keep: { ring: 4 } },
+      { code: 2 },
+      { code: 4, cache: '1m', linger: '1m' },
+    ],
     {
       access: { roles, tokens: [namedToken('feed')], jwt: { secret: SECRET, defaultRole: 'user' } },
     },

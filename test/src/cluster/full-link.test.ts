@@ -1,4 +1,5 @@
 // Node b reaches node a, the home, over a link that takes minutes for a large message, until the test releases it.
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
@@ -7,6 +8,7 @@ import { NatsServer } from '../support/nats-server.js';
 import { post } from '../support/posts.js';
 import { LIMIT } from '../support/process-cluster.js';
 import { freePort } from '../support/process-system.js';
+import { pushed as pushedService } from '../support/pushed.js';
 import { requires } from '../support/requirements.js';
 import { ThinLink } from '../support/thin-link.js';
 import { until } from '../support/wait.js';
@@ -26,7 +28,7 @@ async function start(t: TestContext, more: object = {}, drain = '1s') {
       dataDirectory: 'data',
       drain,
       services: [
-        { code: PUSHED, push: true, keep: 'last' },
+        { code: PUSHED, ...pushedService, keep: 'last' },
         { code: CACHED, cache: '1h' },
         { code: QUEUE, kind: 'queue' },
       ],

@@ -1,4 +1,5 @@
 // Per-user services behind an edge, and in a cluster whose nodes disagree about `perUser` during a rolling reload.
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,6 +15,7 @@ import { relayTo } from '../support/memory-relays.js';
 import { record } from '../support/memory-system.js';
 import { NatsServer } from '../support/nats-server.js';
 import { post } from '../support/posts.js';
+import { pushed } from '../support/pushed.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -24,7 +26,7 @@ const PATIENCE = 30_000;
 const servicesWith = (perUser: boolean) =>
   [
     { code: 1, keep: 'last', resendAfter: '50ms', resendCap: '50ms' },
-    { code: 2, push: true, keep: 'last' },
+    { code: 2, ...pushed, keep: 'last' },
   ].map((service) => ({ ...service, ...(perUser && { perUser }) }));
 
 async function start(t: TestContext, services: object[], more: object = {}) {

@@ -4,6 +4,7 @@ import { EventReader } from '../support/event-reader.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { eventFor, postLines } from '../support/posts.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { pushed } from '../support/pushed.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -13,7 +14,7 @@ test(
   'while a cluster changes, each accepted event arrives in order or lies in a gap',
   requires('nats-server'),
   async (t) => {
-    const more = { http: '127.0.0.1:0', services: [{ code: 2, push: true }] };
+    const more = { http: '127.0.0.1:0', services: [{ code: 2, ...pushed }] };
     await using system = await ProcessCluster.start({ nodes: ['a', 'b'], more });
     const url = (node: string) => `${system.node(node).logs('HTTP port open')[0]!.http}/services/2`;
     const open = async (user: string) =>
@@ -67,7 +68,7 @@ test(
   'a node takes no posts while NATS is silent, although its lease is still valid',
   requires('nats-server'),
   async () => {
-    const more = { http: '127.0.0.1:0', services: [{ code: 2, push: true }] };
+    const more = { http: '127.0.0.1:0', services: [{ code: 2, ...pushed }] };
     await using system = await ProcessCluster.start({ nodes: ['a'], more });
     await using proxy = await FaultyProxy.start(system.nats.url.replace('nats:', 'tcp:'));
     const node = await system.add('b', { name: 'other', lease: '10m', nats: [proxy.address.replace('tcp:', 'nats:')] });

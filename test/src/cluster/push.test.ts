@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { EventReader } from '../support/event-reader.js';
 import { eventFor, postLines } from '../support/posts.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
+import { pushed } from '../support/pushed.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
@@ -11,8 +12,8 @@ const [RING, LAST] = [2, 3];
 
 test('events are pushed through any node', requires('nats-server'), async (t) => {
   const services = [
-    { code: RING, push: true },
-    { code: LAST, push: true, keep: 'last' as const },
+    { code: RING, ...pushed },
+    { code: LAST, ...pushed, keep: 'last' as const },
   ];
   await using system = await ProcessCluster.start({ nodes: ['a', 'b'], more: { http: '127.0.0.1:0', services } });
   const url = (node: string, code: number) => `${system.node(node).logs('HTTP port open')[0]!.http}/services/${code}`;

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '@trunkline/subscriber';
 import { eventFor, postLines } from '../support/posts.js';
 import { LIMIT } from '../support/process-cluster.js';
+import { pushed } from '../support/pushed.js';
 import { until } from '../support/wait.js';
 
 const USERS = Array.from({ length: 40 }, (_, user) => user);
@@ -11,7 +12,7 @@ const POST_INTERVAL_MS = 40;
 const QUEUE = 41;
 
 export const recordedPushes = [
-  { code: 1, push: true, record: QUEUE },
+  { code: 1, ...pushed, record: QUEUE },
   { code: QUEUE, kind: 'queue' as const },
 ];
 

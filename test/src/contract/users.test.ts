@@ -7,6 +7,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { pino } from 'pino';
 import * as z from 'zod';
 import { quiet } from '../support/in-process-daemon.js';
+import { pushed } from '../support/pushed.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
 import { until } from '../support/wait.js';
 
@@ -87,7 +88,7 @@ const stale = [
   { code: 1, serves: 'calls', deadline: '5s' },
   { code: 3, keep: 'last', retry: true },
   { code: 4, keep: 'lastPerKey' },
-  { code: 5, push: true },
+  { code: 5, ...pushed },
   { code: 6, serves: 'calls', deadline: '5s' },
 ];
 

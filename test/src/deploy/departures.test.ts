@@ -10,6 +10,7 @@ import { connect as connectTls } from 'node:tls';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { pushed } from '../support/pushed.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { CERTIFICATE, type ProxyName, startProxy } from './proxy-process.js';
@@ -126,7 +127,7 @@ for (const name of ['nginx', 'haproxy'] as const) {
     test(`posts whose senders close at once are stored and delivered, ${through}`, needs, async (t) => {
       const { port, client } = await start(t, name, [
         { code: 4001, name: 'request', kind: 'queue' },
-        { code: 1301, name: 'value', push: true, keep: { ring: 100 } },
+        { code: 1301, name: 'value', ...pushed, keep: { ring: 100 } },
       ]);
       const [stored, delivered] = [new Set<unknown>(), new Set<unknown>()];
       client.consume(4001, { group: 'workers' }, (message) => void stored.add(message.json()));

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '@trunkline/proto/internal';
 import { queue, ReplicatedCluster } from '../replication/replicated-cluster.js';
 import { freePort } from '../support/process-system.js';
+import { pushed } from '../support/pushed.js';
 import { CERTIFICATE, startProxy } from './proxy-process.js';
 
 const token = 'a-token-0123456789';
@@ -25,7 +26,7 @@ export async function rollOut(
   { minRequests = 1, isDirect = false } = {},
 ): Promise<void> {
   await using system = await ReplicatedCluster.create({
-    services: [{ code: 1, push: true }, { code: 2 }, queue(3)],
+    services: [{ code: 1, ...pushed }, { code: 2 }, queue(3)],
     ...{ shutdownDelay: '5s', drain: '20s', tokens: [token], trustedProxies: ['127.0.0.1'] },
   });
   const addresses = new Map<string, string>();

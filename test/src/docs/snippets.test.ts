@@ -11,6 +11,7 @@ import { connect } from '@trunkline/subscriber';
 import { startDaemon } from '../support/cli-daemon.js';
 import { withoutWaiting } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { pushed } from '../support/pushed.js';
 import { until } from '../support/wait.js';
 import { filesUnder, read, root } from './repository.js';
 
@@ -83,7 +84,7 @@ test('the embedding example starts a dispatcher, gets a response and exits', asy
 });
 
 test('the push example sends an event', async (t) => {
-  const { address } = await InProcessDaemon.start(t, [{ code: 1001, push: true }]);
+  const { address } = await InProcessDaemon.start(t, [{ code: 1001, ...pushed }]);
   assert.equal(await outputOf(t, 'docs/push.md', address), 'event 1 had no subscriber\n');
 });
 

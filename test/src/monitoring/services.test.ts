@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { pushed } from '../support/pushed.js';
 import { until } from '../support/wait.js';
 import { callManyCodes } from './many-codes.js';
 
@@ -18,7 +19,7 @@ async function start(t: TestContext, services: object[]) {
 test('requests for many codes of one range add no series', (t) => callManyCodes(t, 2000));
 
 test('HTTP calls are counted, also from the cache, and the value of a quiet stream is no error', async (t) => {
-  const { address, text, values } = await start(t, [{ code: 1, cache: '1m' }, { code: 2 }, { code: 3, push: true }]);
+  const { address, text, values } = await start(t, [{ code: 1, cache: '1m' }, { code: 2 }, { code: 3, ...pushed }]);
   await using provider = await connectProvider(address, quiet);
   provider.provide(1, async () => 'ok');
   provider.provide(2, () => new Promise(() => {}));

@@ -1,4 +1,5 @@
 // `push` against a real dispatcher, compared with the HTTP post.
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -9,6 +10,7 @@ import { connect, type Provider, type PushOptions, push } from '@trunkline/publi
 import * as subscriber from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { post } from '../support/posts.js';
+import { pushed as pushedService } from '../support/pushed.js';
 import { until } from '../support/wait.js';
 
 const schema = { type: 'object', properties: { user: { type: 'string' } }, required: ['user'] };
@@ -23,7 +25,7 @@ const entryOf = (name: string, role = name) => ({
 
 async function start(t: TestContext, own: object = {}, more: object = {}) {
   const services = [
-    { code: 1, name: 'inbox', push: true, ...own },
+    { code: 1, name: 'inbox', ...pushedService, ...own },
     { code: 2 },
     { code: 3, kind: 'queue', storage: 'memory' },
   ];

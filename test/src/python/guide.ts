@@ -39,7 +39,10 @@ export async function followGuide(t: TestContext, guide: string) {
     listen: ['tcp://127.0.0.1:*'],
     dataDirectory: 'data',
     defaults,
-    services: [...services.filter((service) => !('source' in service)), { code: 1300, push: true }],
+    services: [
+      ...services.filter((service) => !('source' in service)),
+      { code: 1300, push: true, params: { properties: { user: { type: 'string' } }, required: ['user'] } },
+    ],
     log: { level: 'error' },
   });
   const address = daemon.dispatcher.addresses[0]!;

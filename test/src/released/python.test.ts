@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { CLEAN, succeed } from '../python/programs.js';
 import { repository } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { pushed } from '../support/pushed.js';
 import { LAST_RELEASE, pythonTool, requires } from '../support/requirements.js';
 import { buildRelease } from './versions.js';
 
@@ -12,7 +13,7 @@ const services = [
   { code: 2, keep: 'lastPerKey' },
   { code: 3, serves: 'calls', deadline: '1m' },
   { code: 4, serves: 'commands', deadline: '1m' },
-  { code: 5, push: true },
+  { code: 5, ...pushed },
   { code: 41, kind: 'queue', maxDeliveries: 3, deadLetter: 42 },
   { code: 42, kind: 'queue' },
 ];

@@ -1,4 +1,5 @@
 // Programs with the TypeScript SDKs of the last release, and its edge dispatcher, work with the current dispatcher.
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { silentLog as log } from '@trunkline/proto/internal';
@@ -7,6 +8,7 @@ import type * as Subscriber from '@trunkline/subscriber';
 import { ADA, userIn } from '../dispatcher/per-user/shop.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { relayTo } from '../support/memory-relays.js';
+import { pushed } from '../support/pushed.js';
 import { LAST_RELEASE, requires } from '../support/requirements.js';
 import { traceOf } from '../support/traces.js';
 import { until } from '../support/wait.js';
@@ -25,7 +27,7 @@ const SERVICES = [
   RETAINING[0],
   { ...RETAINING[1], serves: 'events' },
   { ...RETAINING[2], retry: { initialDelay: '20ms' } },
-  { ...RETAINING[3], push: true },
+  { ...RETAINING[3], ...pushed },
   { code: CALL, serves: 'calls', deadline: '1m' },
   { code: COMMAND, serves: 'commands', deadline: '1m' },
   { code: MINE, serves: 'calls', deadline: '1m', perUser: true },

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { OFFSET, singleMessage, Type } from '@trunkline/proto/internal';
 import { NodeType } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
+import { pushed } from '../support/pushed.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 /** Starts two nodes, of which `a` forwards numbered events to a stream of `b`. */
 async function start(t: TestContext) {
-  const system = new ScriptedCluster([{ code: 1, push: true }]);
+  const system = new ScriptedCluster([{ code: 1, ...pushed }]);
   system.world.drainsMicrotasks = true;
   const delivered: number[] = [];
   for (const node of ['a', 'b']) {

@@ -1,7 +1,9 @@
 // The backlog of a pushed recording while nodes come and go. `cluster/recording.long` does the same with processes.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { singleMessage, Type } from '@trunkline/proto/internal';
+import { pushed } from '../support/pushed.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const STREAMS = Array.from({ length: 24 }, (_, index) => `${index}`);
@@ -11,7 +13,7 @@ const LEASE = 6000;
 /** Nodes b and c, which take posts while the home, node a, is stopped. */
 async function withoutHome({ seed = 1, linger = '1m' } = {}) {
   const services = [
-    { code: 1, push: true, record: 2, linger },
+    { code: 1, ...pushed, record: 2, linger },
     { code: 2, kind: 'queue', storage: 'memory' },
   ];
   const system = new ScriptedCluster(services, false, seed);

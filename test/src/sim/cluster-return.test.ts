@@ -1,8 +1,10 @@
 // Sessions that have fallen back to NATS return to the direct address while they are in use.
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { singleMessage, Type } from '@trunkline/proto/internal';
 import type { Tunnel } from '../../../dispatcher/dist/cluster/rpc/tunnel.js';
+import { pushed } from '../support/pushed.js';
 import { OutgoingLink } from './network.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
@@ -14,7 +16,7 @@ const SEEDS = [1, 2, 3];
 async function start(t: TestContext, seed: number) {
   t.mock.restoreAll();
   const services = [
-    { code: PUSHED, push: true, keep: 'none' },
+    { code: PUSHED, ...pushed, keep: 'none' },
     { code: QUEUE, kind: 'queue', storage: 'memory' },
   ];
   const system = new ScriptedCluster(services, false, seed);

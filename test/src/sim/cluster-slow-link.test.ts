@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { singleMessage, Type } from '@trunkline/proto/internal';
+import { pushed } from '../support/pushed.js';
 import { OutgoingLink } from './network.js';
 import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
@@ -39,7 +40,7 @@ test('calls between nodes leave the detour when the direct link returns', async 
   t.mock.method(OutgoingLink.prototype, 'redial', function (this: OutgoingLink, pause: number) {
     redial.call(this, this.process.name === 'b' && this.label !== DETOUR ? delay : pause);
   });
-  const system = new ScriptedCluster([{ code: 1, push: true }]);
+  const system = new ScriptedCluster([{ code: 1, ...pushed }]);
   await system.start('a', {}, [DETOUR]);
   await system.start('b');
   const post = async () => {

@@ -1,12 +1,15 @@
 // `push` through reconnects, handovers and shutdowns, on the virtual clock.
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { encodeParams, OFFSET, paramsKey, payload, type TrunklineError, Type } from '@trunkline/proto/internal';
 import { type Provider, type PushOptions, push } from '@trunkline/publisher/core';
 import { NodeType } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
+import { pushed as pushedService } from '../support/pushed.js';
 import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
-const SERVICES = [{ code: 1, push: true }];
+const SERVICES = [{ code: 1, push: true, params: { type: 'integer', default: 0 } }];
+const BY_NAME = [{ code: 1, ...pushedService }];
 const SENT = /^DISCONNECTED .*may have been delivered/;
 
 /** Starts the nodes and a provider at the first. In a cluster, the last node owns the stream of `params`. */
@@ -290,7 +293,8 @@ for (const [perUser, declared] of [
 ]) {
   test(`a push that declares "${declared}" is refused if the owner of its stream disagrees`, async (t) => {
     const { system, delivered, results, send } = await start(t, 'ab');
-    system.reload(perUser!, [{ code: 1, push: true, perUser: true }]);
+    for (const node of 'ab') system.reload(node, BY_NAME);
+    system.reload(perUser!, [{ code: 1, ...pushedService, perUser: true }]);
     await system.wait(SETTLED);
     const { placement } = system.nodes.get('b')!.dispatcher.registry;
     const user = [...'abcdefghijklmnop'].find((each) => placement!.isHere(1, `{"user":"${each}"}`));
@@ -303,14 +307,14 @@ for (const [perUser, declared] of [
 
 test('a waiting push is refused after a reload has opened its service to everybody', async (t) => {
   const { system, delivered, results, send, disown } = await start(t, 'ab');
-  for (const node of 'ab') system.reload(node, [{ code: 1, push: true, perUser: true }]);
+  for (const node of 'ab') system.reload(node, [{ code: 1, ...pushedService, perUser: true }]);
   await system.wait(SETTLED);
   const { placement } = system.nodes.get('b')!.dispatcher.registry;
   const params = { user: [...'abcdefghijklmnop'].find((each) => placement!.isHere(1, `{"user":"${each}"}`)) };
   const own = disown();
   send({ params, declared: 'push per user' });
   await system.wait(100);
-  for (const node of 'ab') system.reload(node, SERVICES);
+  for (const node of 'ab') system.reload(node, BY_NAME);
   send({ params });
   await system.wait(100);
   own();

@@ -1,10 +1,12 @@
 // A stopping dispatcher serves what its jobs need, sends other clients away, and reports what it no longer serves.
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Session } from '@trunkline/proto/internal';
 import type { Subscription as Run } from '@trunkline/publisher/core';
 import type { Client } from '@trunkline/subscriber/core';
 import { relayTo } from '../support/memory-relays.js';
+import { pushed } from '../support/pushed.js';
 import { addressOf, record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const [TICKS, SLEEP, JOBS, FOLLOW_UPS, PUSHED] = [1, 2, 3, 4, 5];
@@ -13,7 +15,7 @@ const SERVICES = [
   { code: SLEEP, keep: 'none' },
   { code: JOBS, kind: 'queue', storage: 'memory' },
   { code: FOLLOW_UPS, kind: 'queue', storage: 'memory' },
-  { code: PUSHED, push: true },
+  { code: PUSHED, ...pushed },
 ];
 const NODES = ['a', 'b'];
 const LONG = 10_000;

@@ -45,7 +45,9 @@ export function entryOf(service: ContractService, supplier: Supplier, defaults: 
     delete entry.push;
     Object.assign(entry, { deadline: '0s', cache: '0s' });
   }
-  if (params === undefined) return { ...entry, params: { type: 'object', properties: {} } };
+  // `checkEnforcedParams` reports a pushed service whose schema could not be exported, with the contract's remedy.
+  const isReported = params === true && kind === 'push' && supplier !== 'relay';
+  if (params === undefined || isReported) return { ...entry, params: { type: 'object', properties: {} } };
   if (params === true) return entry;
   const checked = enforcesParams(service, supplier) ? params : outlineOf(params);
   return checked === undefined ? entry : { ...entry, params: checked };

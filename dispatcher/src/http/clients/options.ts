@@ -157,6 +157,14 @@ export class Options {
     return this.fields.size > 0 || this.query.has('params');
   }
 
+  /** Like `params`, for a post, whose sender would not notice that it has named another stream than it meant. */
+  postParams(schema: Rule = {}): Uint8Array {
+    const name = new QueryFields(this.fields).ambiguousNull(schema);
+    if (name === undefined) return this.params(schema);
+    const problem = `params.${shortened(name)}=null can be a string or null: send the params as JSON, in the option "params"`;
+    throw new TrunklineError('PARAMS_INVALID', problem);
+  }
+
   /** Returns the params in canonical encoding, so that HTTP clients share streams with the SDKs. */
   params(schema: Rule | undefined): Uint8Array {
     const whole = this.query.get('params');

@@ -69,7 +69,7 @@ export class Post {
   /** @throws TrunklineError if the event is invalid or forbidden. */
   parseEvent(bytes: Uint8Array, json: boolean): void {
     const content = contentOf(bytes, json);
-    this.add(this.defaultParams, content);
+    this.add(this.urlParams, content);
   }
 
   /** @throws TrunklineError if a line is invalid or forbidden. */
@@ -77,18 +77,22 @@ export class Post {
     return eachLine(body, (bytes) => {
       const line = pushedLine(bytes);
       if (line === undefined) return;
-      this.add(
-        line.params === undefined ? this.defaultParams : this.target.streamParams(keyOf(line.params)),
-        line.content,
-        line.meta,
-      );
+      this.add(line.params === undefined ? this.urlParams : this.lineParams(line.params), line.content, line.meta);
     });
   }
 
-  private get defaultParams(): string {
+  private get urlParams(): string {
     const { url, target, options } = this;
-    url.params ??= target.streamParams(paramsKey(options.params(target.service.paramsSchema?.rule)));
+    url.params ??= target.streamParams(paramsKey(options.postParams(target.service.paramsSchema?.rule)));
     return url.params;
+  }
+
+  /** A backend may name the recipient in the URL, and pass on lines that it has not written itself. */
+  private lineParams(given: unknown): string {
+    const params = this.target.streamParams(keyOf(given));
+    if (!this.options.hasParams || params === this.urlParams) return params;
+    const remedy = 'omit them from the line, or omit them from the URL to post to several streams';
+    throw new TrunklineError('PARAMS_INVALID', `the params differ from those of the URL: ${remedy}`);
   }
 
   private add(params: string, { body, json }: PublishedLine, meta?: Partial<Meta>): void {

@@ -211,7 +211,7 @@ export const ownServiceOptions = {
     },
   ),
   push: flag(
-    'Whether backends [push the responses](push.md) over HTTP or with an SDK, in place of a provider. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
+    'Whether backends [push the responses](push.md) over HTTP or with an SDK, in place of a provider. It requires `params`. The defaults of `keep` and `linger` are then `{"ring": 1000}` and `"1m"`.',
   ).having({ defaultText: '`false`' }),
   perUser: flag(
     'Whether the dispatcher sets the param `user` to the name of the client, so that [each user has separate streams](authorization.md#per-user-services).',

@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import { EventReader, SSE } from '../../support/event-reader.js';
 import { quiet } from '../../support/in-process-daemon.js';
+import { pushed } from '../../support/pushed.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from './secured-daemon.js';
 
@@ -14,7 +15,7 @@ async function start(t: TestContext, role: object, jwt: object = {}) {
     user: { subscribe: [1], provide: [1], amqp: 'all', admin: ['view'], ...role },
   };
   const access = { roles, tokens: [namedToken('operator')], jwt: { ...trusting(t, key), defaultRole: 'user', ...jwt } };
-  const daemon = await SecuredDaemon.start(t, [{ code: 1, push: true }], { access });
+  const daemon = await SecuredDaemon.start(t, [{ code: 1, ...pushed }], { access });
   const open = async (token: string) => {
     const client = await connect(daemon.local.address, { ...quiet, token });
     t.after(() => client.close());
@@ -72,11 +73,15 @@ for (const filter of ['body.id == claims.id', 'body.id in claims.teams']) {
 }
 
 test('the configured claim names the user exactly, and leaves claims.sub as it is', async (t) => {
-  const { daemon, open, warnings } = await start(t, { restrict: { 1: 'params == claims.sub' } }, { user: 'app.id' });
+  const { daemon, open, warnings } = await start(
+    t,
+    { restrict: { 1: 'params.user == claims.sub' } },
+    { user: 'app.id' },
+  );
   const exact = ['0', '42', '9007199254740993', '18446744073709551615', '-9223372036854775807'];
   for (const id of [...exact, '"ada"', '1.5', '1e30', 'null', '[1]']) {
     const client = await open(key.signJson(`{"sub":"other","app":{"id":${id}}}`));
-    await client.subscribe(1, { params: 'other' }).accepted();
+    await client.subscribe(1, { params: { user: 'other' } }).accepted();
   }
   const names = [...daemon.local.dispatcher.peers.values()].map(({ principal }) => principal.name);
   assert.deepEqual(names, [...exact, 'ada', '', '', '', '']);

@@ -6,6 +6,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { quiet } from '../../support/in-process-daemon.js';
 import { MemoryDispatcher, type RawPeer } from '../../support/memory-dispatcher.js';
+import { pushed } from '../../support/pushed.js';
 import { requestText, statusOf } from '../../support/raw-http.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon } from './secured-daemon.js';
@@ -15,7 +16,7 @@ const MAX = 32 * 1024;
 const services = [
   { code: CALL, limits: { maxParams: '1MiB' } },
   { code: QUEUE, kind: 'queue', storage: 'memory' },
-  { code: PUSHED, push: true },
+  { code: PUSHED, ...pushed },
 ];
 const all = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', amqp: 'all' };
 const accessWith = (limits: object, more: object = {}) => ({

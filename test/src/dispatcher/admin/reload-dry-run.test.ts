@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
+import { pushed } from '../../support/pushed.js';
 
 test('a dry run reports the same changes as the reload, without applying them', async (t) => {
   const services = [{ code: 1001 }, { code: 1002 }];
@@ -56,7 +57,7 @@ test('the configuration view includes defaults and redacts secrets', async (t) =
 
 test('a dry run reports a stream that loses its posts and the older responses of its ring', async (t) => {
   const http = '127.0.0.1:0';
-  const local = await InProcessDaemon.start(t, [{ code: 1, push: true, keep: { ring: 5 } }], { http });
+  const local = await InProcessDaemon.start(t, [{ code: 1, ...pushed, keep: { ring: 5 } }], { http });
   await using client = await connect(local.address, quiet);
   await client.subscribe(1).accepted();
   const post = {

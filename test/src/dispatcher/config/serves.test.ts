@@ -1,6 +1,7 @@
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher/internal';
 import { relayTo } from '../../support/memory-relays.js';
+import { pushed } from '../../support/pushed.js';
 import { expectLines, linesOf, linesOfServices, minimal } from './helpers.js';
 
 const EVENTS = { code: 1, serves: 'events' };
@@ -21,7 +22,7 @@ test('events exclude a retained state and a cache, also from the defaults', () =
 });
 
 test('events need a live service with providers', () => {
-  expectLines(linesOfServices({ ...EVENTS, push: true }), [/remove "serves" or "push"/]);
+  expectLines(linesOfServices({ ...EVENTS, ...pushed }), [/remove "serves" or "push"/]);
   expectLines(linesOfServices({ ...EVENTS, kind: 'queue', storage: 'memory' }), [/only to live services/]);
   expectLines(linesOfServices({ ...EVENTS, serves: 'event' }), [/"events"/]);
   const withSource = linesOfServices({ ...EVENTS, source: { name: 'feed' } });
@@ -47,7 +48,7 @@ test('calls need a deadline, and exclude a retained state, pushes and sources', 
   expectLines(linesOf({ ...minimal, defaults: { deadline: '5s' }, services: [{ code: 1, serves: 'calls' }] }), []);
   expectLines(linesOfServices({ ...calls, cache: '1s', keep: { ring: 5 }, concurrency: 3 }), []);
   expectLines(linesOfServices({ ...calls, keep: 'last' }), [/a state, not calls/]);
-  for (const options of [{ push: true }, { source: { name: 'feed' } }]) {
+  for (const options of [pushed, { source: { name: 'feed' } }]) {
     const lines = linesOfServices({ ...calls, ...options }).filter((line) => line.includes('serves'));
     expectLines(lines, [new RegExp(`remove "serves" or "${Object.keys(options)[0]}"`)]);
   }

@@ -200,8 +200,17 @@ test('a source or pushed service needs a JSON Schema without dropped defaults', 
     expectLines(errorsOf(configuration, { services: { a: { ...a, params: true } } }), [
       /shop\.json:7:17: \$\.services\.a\.params: .* has no handler to check its params/,
     ]);
-    expectLines(errorsOf(configuration, { services: { a: { ...a, params: {}, defaults: ['params.day'] } } }), [
-      /has no handler to apply the default of params\.day/,
-    ]);
+    expectLines(
+      errorsOf(configuration, { services: { a: { ...a, params: { type: 'object' }, defaults: ['params.day'] } } }),
+      [/has no handler to apply the default of params\.day/],
+    );
   }
+});
+
+test('a pushed service needs one type for each param, and no schema if it has none', () => {
+  const errors = (params?: object) => errorsOf({}, { services: { a: { ...shop.notices, params } } });
+  assert.deepEqual(errors(), []);
+  expectLines(errors({ properties: { id: { type: ['string', 'number'] } } }), [
+    /shop\.json:.*\$\.services\.a\.params: the schema leaves the type of the param "id" open/,
+  ]);
 });

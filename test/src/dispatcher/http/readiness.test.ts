@@ -12,6 +12,7 @@ import { pino } from 'pino';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
+import { pushed } from '../../support/pushed.js';
 import { until } from '../../support/wait.js';
 
 const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
@@ -85,7 +86,7 @@ test('a dispatcher that is not ready says whether it is starting or shutting dow
 
 test('during shutdownDelay, a dispatcher is not ready, serves everything and ends keep-alive', async (t) => {
   const more = { http: listeners.http, shutdownDelay: '1h' };
-  const local = await InProcessDaemon.start(t, [{ code: 1 }, { code: 2, push: true }, { code: 3 }], more);
+  const local = await InProcessDaemon.start(t, [{ code: 1 }, { code: 2, ...pushed }, { code: 3 }], more);
   const { httpAddress, addresses, core } = local.dispatcher;
   const idle = connect(Number(new URL(httpAddress!).port), '127.0.0.1');
   idle.write('GET /healthz HTTP/1.1\r\n\r\n');

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EventReader, SSE } from '../../support/event-reader.js';
+import { pushed } from '../../support/pushed.js';
 import { ADA, BOB, jwtOf, Shop, USERS, userIn } from './shop.js';
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
@@ -32,7 +33,7 @@ test('one URL gives each user their own value, cached answer and outcome', async
 });
 
 test("an event stream has only its user's events, even with another user's event ID", async (t) => {
-  const shop = await Shop.start(t, [{ code: 1, perUser: true, push: true }]);
+  const shop = await Shop.start(t, [{ code: 1, perUser: true, ...pushed }]);
   const open = (token: string, more = {}) =>
     EventReader.open(t, shop.url('/services/1/stream'), { ...SSE, ...bearer(token), ...more });
   const readers = await Promise.all(USERS.map(([token]) => open(token)));

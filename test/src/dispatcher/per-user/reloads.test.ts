@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { payload, Type } from '@trunkline/proto/internal';
 import { configure, MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import { record } from '../../support/memory-system.js';
+import { pushed as pushedService } from '../../support/pushed.js';
 import { until } from '../../support/wait.js';
 import { namedToken } from '../access/secured-daemon.js';
 import { ADA, BOB, Shop, userIn } from './shop.js';
@@ -20,7 +21,7 @@ for (const perUser of [true, false]) {
       { code: 2, perUser, keep: 'last', linger: '1m' },
       { code: 3, perUser, cache: '1m' },
       { code: 4, perUser, serves: 'calls', deadline: '1m' },
-      { code: 5, perUser, push: true, keep: 'last' },
+      { code: 5, perUser, ...pushedService, keep: 'last' },
     ];
     const shop = await Shop.start(t, services(!perUser));
     const provider = await shop.provider();

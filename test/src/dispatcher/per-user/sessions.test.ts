@@ -6,6 +6,7 @@ import { temporaryFolder } from '../../support/cli-daemon.js';
 import { quiet } from '../../support/in-process-daemon.js';
 import { writeKeys } from '../../support/keys.js';
 import { record } from '../../support/memory-system.js';
+import { pushed } from '../../support/pushed.js';
 import { until } from '../../support/wait.js';
 import { ADA, access, BOB, jwtOf, Shop, USERS, userIn } from './shop.js';
 
@@ -156,7 +157,7 @@ test('a key is a user of its own kind, and a new name ends its subscriptions', a
   const [own, pair] = [curveKeyPair(), curveKeyPair()];
   const { curve } = writeKeys(temporaryFolder(t), { own, allowed: [pair.publicKey] });
   const named = (name: string) => ({ access: { ...access, keys: [{ name, key: pair.publicKey, role: 'backend' }] } });
-  const services = [{ code: 1, perUser: true, push: true, keep: 'last' }];
+  const services = [{ code: 1, perUser: true, ...pushed, keep: 'last' }];
   const shop = await Shop.start(t, services, { curve, ...named('backend') });
   await using client = await connect(shop.local.address, { ...quiet, curve: { ...pair, serverKey: own.publicKey } });
   const lines = record(client.subscribe(1));

@@ -1,9 +1,11 @@
 // Events that the central dispatcher declares, at an edge that retains them as a state.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Provider, push } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { relayTo } from '../../support/memory-relays.js';
+import { pushed } from '../../support/pushed.js';
 import { CENTRE, CODE, dial, EDGE, observe, standalone, topologyOf } from '../../support/topologies.js';
 
 const EVENTS = { serves: 'events', keep: { ring: 100 }, retry: true };
@@ -147,7 +149,7 @@ for (const [keep, expected] of [
   ['last', '3'],
 ] as const) {
   test(`pushes that are retained as ${JSON.stringify(keep)} resume at an edge as "${expected}"`, async () => {
-    const { system, read, position, advance } = await start('last', { push: true, keep });
+    const { system, read, position, advance } = await start('last', { ...pushed, keep });
     const backend = new Provider();
     backend.attach(dial(system, CENTRE));
     const post = async (body: string) => {
@@ -163,7 +165,7 @@ for (const [keep, expected] of [
 }
 
 test('a push to an edge is refused with the advice to push to the central dispatcher', async () => {
-  const { system, advance } = await start('last', { push: true });
+  const { system, advance } = await start('last', pushed);
   const backend = new Provider();
   backend.attach(system.dial(EDGE));
   const refused = assert.rejects(

@@ -1,8 +1,10 @@
 // What a dispatcher reports about its services, and the warnings of its edges (PROTOCOL.md §48).
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { payload, Type } from '@trunkline/proto/internal';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
+import { pushed } from '../../support/pushed.js';
 import { CENTRE, EDGE } from '../../support/topologies.js';
 
 const SECOND = 'tcp://127.0.0.1:7420';
@@ -26,7 +28,7 @@ for (const [central, edge, expected] of [
   [EVENTS, {}, /^"keep" is "none" here/],
   [EVENTS, { keep: { ring: 9 } }, /^"keep" is \{"ring": 9\} here/],
   [{ serves: 'events' }, { keep: 'last' }, /^"keep" is "last" here, so an old event/],
-  [{ push: true }, { keep: 'last' }, /set it to \{"ring": 1000\}$/],
+  [pushed, { keep: 'last' }, /set it to \{"ring": 1000\}$/],
   [{ keep: 'last' }, {}, /no current value: set it to "last"$/],
   [{ keep: 'lastPerKey' }, { keep: 'last' }, /lack rows: set it to \{"lastPerKey": 10000\}$/],
   [{ keep: { lastPerKey: 10_001 } }, { keep: 'lastPerKey' }, /lack rows/],
@@ -93,7 +95,7 @@ test('an edge passes on the declarations of its central dispatcher, with its own
     { code: 5, ...CALLS },
     { code: 6, keep: 'lastPerKey' },
     { code: 7, serves: 'commands', deadline: '5s' },
-    { code: 999, push: true },
+    { code: 999, ...pushed },
   ];
   const { system } = await connect(central, { keep: 'last' });
   assert.deepEqual(summary((await factsAt(system, EDGE))()), [

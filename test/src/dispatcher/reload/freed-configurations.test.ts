@@ -1,4 +1,5 @@
 // Needs its own process, because it forces garbage collections.
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
@@ -7,6 +8,7 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { EventReader, SSE } from '../../support/event-reader.js';
 import { quiet } from '../../support/in-process-daemon.js';
+import { pushed } from '../../support/pushed.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon } from '../access/secured-daemon.js';
 
@@ -15,7 +17,7 @@ const collectGarbage = runInNewContext('gc') as () => void;
 
 const services = [
   { code: 1, name: 'usage', keep: 'last' },
-  { code: 2, name: 'notes', push: true },
+  { code: 2, name: 'notes', ...pushed },
   { code: 3, name: 'report', cache: '1h' },
   { code: 4, name: 'jobs', kind: 'queue', storage: 'memory' },
 ];

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Provider, push } from '@trunkline/publisher/core';
+import { pushed } from '../../support/pushed.js';
 import { CENTRE, CODE, dial, observe, standalone } from '../../support/topologies.js';
 import { minimal, parse } from '../config/helpers.js';
 
@@ -10,7 +11,7 @@ const OPTIONS = {
   table: { keep: 'lastPerKey' },
   events: { serves: 'events' },
   call: { serves: 'calls', deadline: '1m' },
-  push: { push: true },
+  push: pushed,
   command: { serves: 'commands', deadline: '1m' },
 };
 

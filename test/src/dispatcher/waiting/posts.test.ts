@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { MemoryCluster } from '../../support/memory-cluster.js';
 import { NODE_SCHEME } from '../../support/memory-dispatcher.js';
 import { MemorySystem } from '../../support/memory-system.js';
+import { pushed } from '../../support/pushed.js';
 import { CAPACITY, numbered, poster, SIZE, slowDisk, slowLinks, startCluster } from './bottlenecks.js';
 import { overload, pause } from './load.js';
 
@@ -13,7 +14,7 @@ const timeFor = (count: number): number => (count * 1000) / CAPACITY + 1000;
 
 async function start(place: (typeof PLACES)[number], more: object = {}) {
   const isPushed = place === 'link to an owner';
-  const services = [isPushed ? { code: 1, push: true } : { code: 1, kind: 'queue' }];
+  const services = [isPushed ? { code: 1, ...pushed } : { code: 1, kind: 'queue' }];
   const options = { dataDirectory: '/data', ...more };
   const system = await (place === 'disk' ? MemorySystem.start : startCluster)(services, options);
   const { server } = system;

@@ -84,7 +84,13 @@ export const bulk: Workload = {
   area: 'queues',
   services: () => [
     { code: CODES.queue, name: 'uploads', kind: 'queue' },
-    { code: CODES.push, name: 'photos', push: true, keep: 'none' },
+    {
+      code: CODES.push,
+      name: 'photos',
+      push: true,
+      params: { properties: { user: { type: 'string' } }, required: ['user'] },
+      keep: 'none',
+    },
     { code: CODES.call, name: 'reports', serves: 'calls', deadline: '30s' },
   ],
 

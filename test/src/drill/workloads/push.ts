@@ -7,7 +7,16 @@ import { DETECTION_MS } from '../app/settings.js';
 /** A ring for each user, read by an SDK and by a page. The backend repeats a post until it is accepted. */
 export const push: Workload = {
   area: 'push',
-  services: () => [{ code: 1301, name: 'inbox', push: true, keep: { ring: 1000 }, linger: '1m' }],
+  services: () => [
+    {
+      code: 1301,
+      name: 'inbox',
+      push: true,
+      params: { properties: { user: { type: 'string' } }, required: ['user'] },
+      keep: { ring: 1000 },
+      linger: '1m',
+    },
+  ],
 
   async user({ client, name, signal }, app) {
     const user = newId();

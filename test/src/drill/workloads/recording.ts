@@ -10,7 +10,13 @@ const USERS = 24;
 export const recording: Workload = {
   area: 'queues',
   services: () => [
-    { code: 1302, name: 'audit', push: true, record: 4101 },
+    {
+      code: 1302,
+      name: 'audit',
+      push: true,
+      params: { properties: { user: { type: 'string' } }, required: ['user'] },
+      record: 4101,
+    },
     { code: 4101, name: 'recorded', kind: 'queue' },
   ],
 

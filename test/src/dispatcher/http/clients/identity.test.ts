@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { pushed } from '../../../support/pushed.js';
 import { RawHttp, requestText } from '../../../support/raw-http.js';
 import { until } from '../../../support/wait.js';
 import { namedToken, SigningKey, trusting } from '../../access/secured-daemon.js';
 import { failure, Site } from './site.js';
 
-const services = [{ code: 1 }, { code: 11, push: true }, { code: 21, kind: 'queue', storage: 'memory' }];
+const services = [{ code: 1 }, { code: 11, ...pushed }, { code: 21, kind: 'queue', storage: 'memory' }];
 const roles = {
   feed: { provide: 'all', subscribe: 'all', publish: 'all', admin: ['kick'] },
   single: { subscribe: 'all', publish: 'all', limits: { maxSessions: 1 } },

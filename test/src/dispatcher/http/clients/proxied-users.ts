@@ -6,6 +6,7 @@ import { FaultyProxy } from '../../../support/faulty-proxy.js';
 import { quiet } from '../../../support/in-process-daemon.js';
 import { startNginx } from '../../../support/nginx.js';
 import { freePort } from '../../../support/process-system.js';
+import { pushed } from '../../../support/pushed.js';
 import { Dice } from '../../../support/simulated-runtime.js';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from '../../access/secured-daemon.js';
 
@@ -25,7 +26,7 @@ const definitions: Record<Kind, object> = {
   cached: { cache: '1h' },
   value: { keep: 'last' },
   stream: {},
-  push: { push: true, keep: 'last', linger: '1h' },
+  push: { ...pushed, keep: 'last', linger: '1h' },
   queue: { kind: 'queue' },
 };
 

@@ -7,6 +7,7 @@ import { EventReader } from '../../../support/event-reader.js';
 import { InProcessDaemon, quiet } from '../../../support/in-process-daemon.js';
 import { eventFor, post, postLines } from '../../../support/posts.js';
 import { freePort } from '../../../support/process-system.js';
+import { pushed } from '../../../support/pushed.js';
 import { until } from '../../../support/wait.js';
 
 const schemaOf = (type: string) => ({ type: 'object', properties: { user: { type } }, required: ['user'] });
@@ -16,7 +17,7 @@ async function start(t: TestContext, options: object = {}, more: object = {}) {
     listen: ['tcp://127.0.0.1:0'],
     http: '127.0.0.1:0',
     services: [
-      { code: 1, name: 'inbox', push: true, ...own },
+      { code: 1, name: 'inbox', ...pushed, ...own },
       { code: 2 },
       { code: 3, kind: 'queue', storage: 'memory' },
     ],
@@ -55,8 +56,8 @@ test('a post reaches the subscribers of its params, through their filters', asyn
   const [ada, bob, alerts] = [await read('ada'), await read('bob'), await read('ada', 'filter=tag=="alert"')];
   assert.deepEqual(ada.named('status'), [{ state: 'live', reason: '' }]);
   assert.deepEqual(await send('ada', 1), { status: 200, accepted: 1, subscribed: 1, sequence: 1 });
-  const lines = [eventFor('bob', 2), eventFor('eve', 3), { body: 'four', tag: 'alert' }];
-  const reply = await postLines(url('publish?params.user=ada'), lines);
+  const lines = [eventFor('bob', 2), eventFor('eve', 3), { ...eventFor('ada', 'four'), tag: 'alert' }];
+  const reply = await postLines(url('publish'), lines);
   assert.deepEqual(reply, { status: 200, accepted: 3, subscribed: 2, sequences: [1, 1, 2] });
   await post(url('publish?params.user=ada&tag=alert'), 'bytes', { 'content-type': 'application/octet-stream' });
   await Promise.all([ada.received('bytes'), alerts.received('bytes'), bob.received('data: 2')]);
@@ -148,6 +149,36 @@ test('a schema gives params the same type in URLs, batches and the SDK', async (
   await until(() => seen.length === 3 && page.messages.length === 3, 'all events arrive');
   assert.deepEqual([seen, page.named('message')], [bodies, bodies]);
   assert.equal((await postLines(url('publish'), [eventFor('42', 1)])).error?.code, 'PARAMS_INVALID');
+});
+
+test('a line cannot name another stream than its URL', async (t) => {
+  const { url, read, service } = await start(t);
+  const ada = await read('ada');
+  for (const query of ['params.user=ada', `params=${encodeURIComponent('{"user":"ada"}')}`]) {
+    for (const params of [{ user: 'bob' }, {}, { topic: 'news' }, { user: 'ada', topic: 'news' }]) {
+      const { status, error } = await postLines(url(`publish?${query}`), [{ body: 0 }, { params, body: 0 }]);
+      assert.equal(status, 400);
+      assert.match(JSON.stringify(error), /PARAMS_INVALID.*line 2: the params differ from those of the URL/);
+    }
+  }
+  assert.equal(service().streams, 1);
+  await postLines(url('publish?params.user=ada'), [{ body: 1 }, eventFor('ada', 2)]);
+  await ada.received('data: 2');
+  assert.deepEqual(ada.messages, ['1', '2']);
+});
+
+test('a post to "null" is refused only if that can be a string or null', async (t) => {
+  const params = { properties: { user: { type: ['string', 'null'] }, name: { type: 'string' } } };
+  const { url } = await start(t, { params });
+  assert.equal((await post(url('publish?params.user=null'), '1')).status, 400);
+  assert.equal((await post(url('publish?params.name=null'), '1')).status, 200);
+  assert.equal((await post(url('publish?params={"user":null}'), '1')).status, 200);
+});
+
+test('a reload that removes the schema is refused', async (t) => {
+  const { reload, send } = await start(t, { params: schemaOf('integer') });
+  await assert.rejects(reload({ params: undefined }), /a pushed service needs a params schema/);
+  assert.equal((await send('ada', 1)).status, 400);
 });
 
 test('an invalid post delivers nothing, and names the cause', async (t) => {
