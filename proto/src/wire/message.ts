@@ -158,6 +158,7 @@ export function encodeMessage(header: Header, body?: unknown, meta?: Lenient<Par
  * Symbol keys for a message's internal fields, which hide the fields from copies, JSON and logs. Private `#` fields
  * would double the cost of creating a message.
  */
+const BATCH = Symbol('batch');
 const META = Symbol('meta');
 const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 
@@ -168,11 +169,20 @@ const INSPECT = Symbol.for('nodejs.util.inspect.custom');
 export class DataMessage {
   private [META]: Meta | undefined = undefined;
 
+  private readonly [BATCH]: Uint8Array;
+
   constructor(
-    readonly batch: Uint8Array,
+    batch: Uint8Array,
     /** Offset of the message in `batch`. */
     readonly at: number,
-  ) {}
+  ) {
+    this[BATCH] = batch;
+  }
+
+  /** The received buffer. It also contains other messages, so it is left out of clones and of the message's fields. */
+  get batch(): Uint8Array {
+    return this[BATCH];
+  }
 
   /** Returns the fields that `console.log` shows. */
   [INSPECT](): object {
@@ -180,7 +190,7 @@ export class DataMessage {
   }
 
   static {
-    // The fields include the whole batch. A declared method would break subclasses and test doubles.
+    // A declared method would break subclasses and test doubles.
     Object.defineProperty(DataMessage.prototype, 'toJSON', {
       value(this: DataMessage) {
         return serializedMessage(this);
@@ -192,32 +202,32 @@ export class DataMessage {
 
   /** Total size of the message including its header, in bytes. */
   get length(): number {
-    return readU32(this.batch, this.at);
+    return readU32(this[BATCH], this.at);
   }
 
   /** Protocol message type. Types 128..255 are application-defined. */
   get type(): number {
-    return this.batch[this.at + OFFSET.type]!;
+    return this[BATCH][this.at + OFFSET.type]!;
   }
 
   /** Raw flag bits of the header. */
   get flags(): number {
-    return this.batch[this.at + OFFSET.flags]!;
+    return this[BATCH][this.at + OFFSET.flags]!;
   }
 
   /** Service code of the message. */
   get code(): number {
-    return readU32(this.batch, this.at + OFFSET.code);
+    return readU32(this[BATCH], this.at + OFFSET.code);
   }
 
   /** Line ID: the number in the header that identifies the subscription or consumer to which the message belongs. */
   get line(): number {
-    return readU32(this.batch, this.at + OFFSET.line);
+    return readU32(this[BATCH], this.at + OFFSET.line);
   }
 
   /** Sequence number of the message in its stream or queue. */
   get sequence(): number {
-    return readU53(this.batch, this.at + OFFSET.sequence);
+    return readU53(this[BATCH], this.at + OFFSET.sequence);
   }
 
   /**
@@ -225,7 +235,7 @@ export class DataMessage {
    * queue message, the delivery count.
    */
   get generation(): number {
-    return readU32(this.batch, this.at + OFFSET.generation);
+    return readU32(this[BATCH], this.at + OFFSET.generation);
   }
 
   /** Whether this response is the last one and completes the stream. */
@@ -243,7 +253,7 @@ export class DataMessage {
    * @throws TrunklineError META_INVALID on every access if the metadata is malformed.
    */
   get meta(): Meta {
-    this[META] ??= decodeMeta(this.batch, metaStart(this.batch, this.at), bodyStart(this.batch, this.at));
+    this[META] ??= decodeMeta(this[BATCH], metaStart(this[BATCH], this.at), bodyStart(this[BATCH], this.at));
     return this[META];
   }
 
@@ -272,7 +282,7 @@ export class DataMessage {
    * creating the `body` view costs more than the rest of receiving a message.
    */
   get bodyStart(): number {
-    return bodyStart(this.batch, this.at);
+    return bodyStart(this[BATCH], this.at);
   }
 
   /** Size of the body, in bytes. */
@@ -282,7 +292,7 @@ export class DataMessage {
 
   /** The raw body, which may be empty. It is a view into the batch, not a copy. */
   get body(): Uint8Array {
-    return this.batch.subarray(this.bodyStart, this.at + this.length);
+    return this[BATCH].subarray(this.bodyStart, this.at + this.length);
   }
 
   /**

@@ -28,7 +28,7 @@ async function unreturned(setup: Setup): Promise<number> {
   return (roomy.receiveWindow - creditOf(setup)) / SIZE;
 }
 
-test('a message can be logged and cloned without exposing its session', async () => {
+test('a message can be logged and cloned without exposing its session or other messages', async () => {
   const { client, dispatcher, world } = await setUp();
   const messages: Message[] = [];
   const subscription = client.subscribe(100, {}, (message) => void messages.push(message));
@@ -38,7 +38,8 @@ test('a message can be logged and cloned without exposing its session', async ()
   const [message] = messages;
   assert.equal(message!.key, 'ACME');
   assert.match(inspect(message, { depth: 9 }), /^\{\s+type: 'RESPONSE',\s+code: 100,[^{}]+sequence: 7,[^{}]+\}$/);
-  assert.deepEqual(Object.keys(structuredClone(message!)), ['batch', 'at']);
+  assert.deepEqual(Object.keys(structuredClone(message!)), ['at']);
+  assert.deepEqual(Object.keys({ ...message }), ['at']);
   assert.match(JSON.stringify(message), /^\{"type":"RESPONSE",[^{}]+"key":"ACME","body":"body"\}$/);
   await subscription.unsubscribe();
 });
