@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '@trunkline/subscriber';
 import { eventFor, postLines } from '../support/posts.js';
 import { LIMIT } from '../support/process-cluster.js';
-import { pushed } from '../support/pushed.js';
 import { until } from '../support/wait.js';
 
 const USERS = Array.from({ length: 40 }, (_, user) => user);
@@ -12,7 +11,7 @@ const POST_INTERVAL_MS = 40;
 const QUEUE = 41;
 
 export const recordedPushes = [
-  { code: 1, ...pushed, record: QUEUE },
+  { code: 1, push: true, params: { properties: { user: { type: 'integer' } } }, record: QUEUE },
   { code: QUEUE, kind: 'queue' as const },
 ];
 
