@@ -61,4 +61,11 @@ export const ENTRY_POINTS: Readonly<Record<string, string>> = {
  * Edits of the release's test code, for the places where it relies on something internal that has changed since. They must
  * not change a program of the manual, or what a test expects of it.
  */
-export const ADAPTATIONS: readonly { readonly file: string; readonly from: string; readonly to: string }[] = [];
+export const ADAPTATIONS: readonly { readonly file: string; readonly from: string; readonly to: string }[] = [
+  // These tests write a service of their own. The manual's services without a schema are in `accepted-differences.txt`.
+  ...['python/guide', 'docs/snippets.test'].map((file) => ({
+    file,
+    from: 'push: true }',
+    to: "push: true, params: { properties: { user: { type: 'string' } } } }",
+  })),
+];
