@@ -117,7 +117,7 @@ export class Modules {
       () => date(),
     );
     this.offers = this.createOffers();
-    this.relays = new Relays(core, this.providers, () => this.configuration.services);
+    this.relays = new Relays(core, this.providers, this.registry);
     this.providerSessions = this.createProviderSessions();
     this.recorder = new Recorder(core, this.registry, queues, this.providers.currentHold);
     this.reloader = this.createReloader();
@@ -249,6 +249,7 @@ export class Modules {
         ...homes,
         providerMessages: providers,
         pushes: this.pushes,
+        relays: this.relays,
         sourceRunners: this.sourceRunners,
         localQueues: () => this.queues,
         queuesHost: this.queuesHost(),

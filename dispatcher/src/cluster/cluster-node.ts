@@ -7,6 +7,7 @@ import type { Admission } from '../protocol/admission.js';
 import type { ProviderMessages } from '../protocol/provider-messages.js';
 import type { ProviderSessions } from '../protocol/provider-sessions.js';
 import type { Pushes } from '../protocol/pushes.js';
+import type { Relays } from '../protocol/relay/relays.js';
 import type { SourceRunners } from '../protocol/sources/source-runners.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../routing/code-owners.js';
@@ -42,6 +43,7 @@ export interface ClusterHost {
   readonly providerMessages: ProviderMessages;
   readonly providerSessions: ProviderSessions;
   readonly pushes: Pushes;
+  readonly relays: Relays;
   readonly sourceRunners: SourceRunners;
   readonly localQueues: () => Queues;
   readonly queuesHost: QueuesHost;

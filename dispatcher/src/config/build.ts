@@ -5,7 +5,7 @@ import { settings } from '../options/tables/top-level.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import type { Configuration, ConfiguredQueue } from '../routing/configuration.js';
 import { relayName } from '../routing/relay-name.js';
-import type { RecordDefinition, ServiceDefinition } from '../routing/service.js';
+import type { InheritedOption, RecordDefinition, ServiceDefinition } from '../routing/service.js';
 import { keepOfSource } from '../sources/build.js';
 import { sourceProviders } from '../sources/definitions.js';
 import { buildAccess } from './access.js';
@@ -71,6 +71,7 @@ function buildService(input: ServiceInput, defaults: ServiceOptionsInput): Servi
     maxWait,
     ...options
   } = liveEntry.read(inherited as In<typeof liveEntry>);
+  const isRelayed = !push && providers !== 'dynamic' && providers.some(({ kind }) => kind === 'dispatcher');
   const service: Omit<ServiceDefinition, 'kind'> = {
     ...code,
     name: name ?? String(input.code),
@@ -82,12 +83,23 @@ function buildService(input: ServiceInput, defaults: ServiceOptionsInput): Servi
     ...(push && { push, providers: [] }),
     ...(perUser && { perUser }),
     ...(serves && { serves }),
+    ...(isRelayed && { inherits: inheritedOptions(input, inherited) }),
     ...(serves === 'commands' && { maxWait: maxWait ?? MAX_WAIT }),
     ...(concurrency && { concurrency }),
     ...(order && { order }),
     ...(record && { record: buildRecord(record, options.params) }),
   };
   return { ...service, kind: kindOf(service) };
+}
+
+/**
+ * Returns the options that a relayed service leaves to its upstream dispatcher. A `keep` in `defaults` is written for
+ * all services alike, so it cannot be meant to turn a table or events into something else.
+ */
+function inheritedOptions(own: ServiceInput, withDefaults: ServiceOptionsInput): InheritedOption[] {
+  const { linger, loadWait, limits } = withDefaults;
+  const given = { keep: own.keep, linger, loadWait, maxKept: limits?.maxKept };
+  return (Object.keys(given) as InheritedOption[]).filter((option) => given[option] === undefined);
 }
 
 function buildRecord(

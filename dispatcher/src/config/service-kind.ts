@@ -1,5 +1,5 @@
 import { parseProviderName } from '../routing/relay-name.js';
-import type { Kind, ServiceDefinition } from '../routing/service.js';
+import { impliedKind, type Kind, type ServiceDefinition } from '../routing/service.js';
 
 const DECLARED = { calls: 'call', commands: 'command', events: 'events' } as const;
 
@@ -10,14 +10,11 @@ const hasOnlyRelays = ({ providers }: Options): boolean =>
 
 /**
  * Resolves the kind of a service from its options. Events are the default, because that kind assumes nothing about
- * what a new run sends again.
- * @param byDefault The kind if the options imply none. A relayed service gets it from its upstream dispatcher.
+ * what a new run sends again. A relayed service inherits its kind instead.
  */
-export function kindOf(options: Options, byDefault: Kind = hasOnlyRelays(options) ? 'plain' : 'events'): Kind {
-  const { push, serves, keep, cache } = options;
+export function kindOf(options: Options): Kind {
+  const { push, serves } = options;
   if (push) return 'push';
   if (serves !== undefined) return DECLARED[serves];
-  if (keep.mode === 'last') return 'value';
-  if (keep.mode === 'lastPerKey') return 'table';
-  return cache === undefined ? byDefault : 'plain';
+  return impliedKind(options, !hasOnlyRelays(options));
 }

@@ -69,7 +69,7 @@ export class DirectReads {
     // Wait for the first complete state, unless the provider is unavailable.
     if (!isCurrent && !completeness!.wasComplete && stream.status === 'live') return;
     if (!admitRead(this.core, reader, read, stream)) return;
-    stream.ensureLinger().renew(Math.max(linger, read.service.definition.linger));
+    stream.ensureLinger().renew(Math.max(linger, stream.definition.linger));
     stream.messagesOut++;
     this.count(read.service, message);
     return { message, isStale };

@@ -125,7 +125,7 @@ export class Pushes {
     this.noteEvictions('limits.maxStreams', code, before - service.streams);
     if (!canMakeRoom || !this.core.lines.makeRoom())
       throw overLimit(service, 'has too many streams with subscribers: raise limits.maxStreams');
-    checkMemoryFor(service);
+    checkMemoryFor(service, code);
     const stream = this.registry.open(service, code, params);
     stream.assign();
     return stream;

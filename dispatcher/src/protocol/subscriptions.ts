@@ -388,7 +388,7 @@ export class Subscriptions {
     const hasLine = this.core.lines.makeRoom();
     const existing = this.registry.find(code, params, execution);
     if (hasLine && existing !== undefined) return existing;
-    checkMemoryFor(service);
+    checkMemoryFor(service, code);
     if (!hasLine) throw tooManyStreams(service);
     return this.open(peer, service, code, fields);
   }

@@ -38,8 +38,8 @@ export interface RelayPort {
   noticeOf(upstream: Upstream): Missing;
   /** The message of that notice. */
   noticeTextOf(upstream: Upstream): string;
-  /** Returns what the upstream dispatcher declares for a code: `calls`, `events`, or an empty string. */
-  kindOf(code: number): 'events' | 'call' | undefined;
+  /** @internal Whether the upstream dispatcher declares a code to serve calls. */
+  servesCalls(code: number): boolean;
   /** @internal Tells the upstream dispatcher who waits for the subscription's outcome, if that has changed. */
   reviewWaiting(upstream: Upstream, change: 'call' | 'subscriber' | 'left'): void;
   /** Returns the time up to which the subscription's snapshot counts as making progress, in ms. */

@@ -4,7 +4,7 @@ import { settings } from '../options/tables/top-level.js';
 import { changedSources } from '../sources/changed-values.js';
 import { reservedCodes, sourceProviders } from '../sources/definitions.js';
 import type { Configuration, CurveDefinition, ListenDefinition, ModuleReference } from './configuration.js';
-import type { ServiceDefinition } from './service.js';
+import type { InheritedOption, ServiceDefinition } from './service.js';
 
 /** A changed entry of the forwarding table. Entries are identified by their code range. */
 export interface ServiceChange {
@@ -47,7 +47,14 @@ export function diffTables(
 /** Returns the names of the options whose values differ between two service definitions. */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
-  return [...names].filter((name) => name !== 'kind' && !sameValue(a[name], b[name]));
+  const isChanged = (name: keyof ServiceDefinition) => !sameValue(a[name], b[name]) || changesOrigin(a, b, name);
+  return [...names].filter((name) => name !== 'kind' && name !== 'inherits' && isChanged(name));
+}
+
+/** Whether a relayed service starts or stops inheriting an option, which is a change even if the value here is equal. */
+function changesOrigin({ inherits: one }: ServiceDefinition, { inherits: other }: ServiceDefinition, field: string) {
+  const option = (field === 'limits' ? 'maxKept' : field) as InheritedOption;
+  return one !== undefined && other !== undefined && one.includes(option) !== other.includes(option);
 }
 
 export interface ConfigurationDiff {

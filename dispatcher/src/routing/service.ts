@@ -7,6 +7,8 @@ export { type Keep, type Overflow, overflows } from '../options/tables/streams.j
 /** What the streams of a service are. A `plain` service has cached answers, or relays what it does not declare. */
 export type Kind = 'value' | 'events' | 'table' | 'call' | 'command' | 'push' | 'plain';
 
+export type InheritedOption = 'keep' | 'linger' | 'loadWait' | 'maxKept';
+
 /**
  * One entry of the forwarding table: a service code or code range, with the options for its streams. Durations are in
  * ms. Definitions are plain data and are compared by deep equality.
@@ -29,6 +31,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly push?: true;
   /** Set if the dispatcher sets the param `user`, which `params` then does not describe. */
   readonly perUser?: true;
+  /** Set if the service has a relay. Lists the options that it takes from the upstream dispatcher. */
+  readonly inherits?: readonly InheritedOption[];
   /** What the providers are declared to send. */
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */
@@ -39,6 +43,13 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly order?: 'arrival';
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
+}
+
+/** Returns the kind of a service without `serves` and `push`. */
+export function impliedKind({ keep, cache }: Pick<ServiceDefinition, 'keep' | 'cache'>, mayBeEvents: boolean): Kind {
+  if (keep.mode === 'last') return 'value';
+  if (keep.mode === 'lastPerKey') return 'table';
+  return cache === undefined && mayBeEvents ? 'events' : 'plain';
 }
 
 /** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */

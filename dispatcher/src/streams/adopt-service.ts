@@ -69,6 +69,13 @@ export function adoptService(
   if (stream.linger?.isUnused && !stream.linger.active) stream.onTimer();
 }
 
+/** Gives a relayed stream the retention that it inherits, if its upstream dispatcher has reported another one. */
+export function adoptFacts(stream: Stream): void {
+  const { service, history, definition } = stream;
+  if (definition.inherits === undefined || isHistoryOf(history, definition.keep, definition.limits.maxKept)) return;
+  adoptService(stream, service, adoptionOf(stream, service.definition), new Set());
+}
+
 /** A pushed stream has no state to fetch, unless its service now takes providers. */
 function adoptPushed(stream: Stream): void {
   if (stream.service.definition.push) {
@@ -100,7 +107,7 @@ function adoptCache(stream: Stream): void {
 /** Moves the retained responses to a buffer with the service's current options. */
 function adoptRetention(stream: Stream): void {
   const { history: before, sequence, core, service } = stream;
-  const { keep, limits } = service.definition;
+  const { keep, limits } = stream.definition;
   if (isHistoryOf(before, keep, limits.maxKept)) return;
   const isSameMode = before?.keep.mode === keep.mode;
   const history = createHistory(keep, limits.maxKept, 0);

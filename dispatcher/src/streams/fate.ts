@@ -36,7 +36,7 @@ export function adoptionOf(stream: Stream, next: ServiceDefinition): Adoption {
   const { code, service, upstreams } = stream;
   return {
     outdated: upstreams.filter(({ provider }) => !service.accepts(code, provider, next)),
-    mustFetch: lacksState(stream, next),
+    mustFetch: lacksState(stream, service.definitionUnder(next, code)),
   };
 }
 

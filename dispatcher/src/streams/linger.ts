@@ -101,6 +101,7 @@ export function dropIdle(member: StreamMember): void {
 export class Linger extends Timer {
   /** Whether the stream is open although no client reads it, here or behind a relay or another node. */
   isUnused = false;
+  private unusedSince = 0;
   /** Time before which the stream must not close, in ms. */
   private heldUntil = 0;
   /** The subscriptions of relays and cluster nodes at which the stream is unused (PROTOCOL.md §27). */
@@ -115,6 +116,11 @@ export class Linger extends Timer {
   /** Remaining time for which the stream must stay open, in ms. */
   get heldFor(): number {
     return this.heldUntil === 0 ? 0 : Math.max(0, Math.floor(this.heldUntil - this.stream.core.now()));
+  }
+
+  /** Time for which no client has read the stream, in ms. */
+  get unusedFor(): number {
+    return this.isUnused ? this.stream.core.roughNow() - this.unusedSince : 0;
   }
 
   hold(ms: number): void {
@@ -206,6 +212,7 @@ export class Linger extends Timer {
     if (!isUnused) this.charge(undefined);
     if (isUnused === this.isUnused) return;
     this.isUnused = isUnused;
+    this.unusedSince = stream.core.roughNow();
     if (isUnused && stream.kind.mayYield(stream)) stream.service.leftovers.streams.add(stream);
     else stream.service.leftovers.streams.delete(stream);
     stream.service.owner.unread.update(stream);
@@ -214,8 +221,8 @@ export class Linger extends Timer {
 }
 
 /** Returns how long a subscriber that has left holds the stream open, even if all others leave meanwhile, in ms. */
-export function holdTime({ service, members }: Stream, { peer }: StreamMember, isNode: boolean): number {
-  const { definition, placement } = service;
+export function holdTime({ service, definition, members }: Stream, { peer }: StreamMember, isNode: boolean): number {
+  const { placement } = service;
   const forHttp = peer.session.link.http?.linger ?? 0;
   const forRelay = peer.isDownstream && peer.isLost && definition.keep.mode === 'ring' ? RELAY_LINGER : 0;
   // Another node cancels only after the stream has lingered there, so only local subscribers add the linger time.
@@ -224,8 +231,10 @@ export function holdTime({ service, members }: Stream, { peer }: StreamMember, i
 }
 
 /** Returns how long a stream stays open after its last subscriber has left, in ms. */
-export function lingerTime({ service, served }: Stream, last: StreamMember, isNode: boolean): number {
-  const { linger } = service.definition;
-  if (!isNode) return linger;
+export function lingerTime(stream: Stream, last: StreamMember, isNode: boolean): number {
+  const { served } = stream;
+  const { linger } = stream.definition;
+  // An edge inherits the linger time, which must not add up along a chain of dispatchers.
+  if (!isNode) return last.peer.isDownstream ? Math.max(0, linger - (stream.linger?.unusedFor ?? 0)) : linger;
   return last.left || !served ? 0 : Math.max(linger, NODE_LINGER);
 }

@@ -10,8 +10,9 @@ import type { Stream } from './stream.js';
 const REASON = 'the dispatcher has no memory for this stream: try again later, or raise memory.limit';
 
 /** @throws TrunklineError LIMIT_EXCEEDED if there is no memory for a new stream of the service, even with shortened rings. */
-export function checkMemoryFor({ core, definition, leftovers }: Service): void {
-  if (definition.keep.mode === 'none' || core.memory.makeRoomForStream()) return;
+export function checkMemoryFor(service: Service, code: number): void {
+  const { core, leftovers } = service;
+  if (service.definitionOf(code).keep.mode === 'none' || core.memory.makeRoomForStream()) return;
   // A stream that only lingers gives up its place.
   const { size } = leftovers.streams;
   leftovers.closeStreams(() => leftovers.streams.size < size);

@@ -6,12 +6,14 @@ import { sendHandlers } from '../handlers/send/index.js';
 import { sameValue } from '../options/json.js';
 import { type OfferedRange, Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
+import { rangeAt } from '../routing/code-ranges.js';
 import { ForwardingTable } from '../routing/forwarding-table.js';
 import type { ServiceDefinition } from '../routing/service.js';
-import { adoptService, dropRetained } from './adopt-service.js';
+import { adoptFacts, adoptService, dropRetained } from './adopt-service.js';
 import { OTHER_KIND } from './commands/command.js';
 import { Commands } from './commands/commands.js';
 import { changesUsers, fateOf } from './fate.js';
+import type { ServiceFacts } from './inheritance.js';
 import type { Placement } from './placement.js';
 import { UnreadStreams } from './pushed.js';
 import { Service, type ServiceOwner } from './services.js';
@@ -48,6 +50,7 @@ export class Registry implements ServiceOwner {
   record: ServiceOwner['record'] = () => {};
   recordRemovals: ServiceOwner['recordRemovals'] = () => {};
   placement: Placement | undefined = undefined;
+  facts: readonly ServiceFacts[] = [];
   readonly notices: Notices;
   readonly unread: UnreadStreams;
   /** The current forwarding table, which is replaced on reload. */
@@ -261,6 +264,21 @@ export class Registry implements ServiceOwner {
   endStreamsOf(code: number): void {
     const message = `${code} is now a queue: read it with consume() or trunkline consume`;
     this.core.bulkTasks.each(this.streamsIn([code], []), (stream) => stream.end({ code: 'SERVICE_REMOVED', message }));
+  }
+
+  /** Applies what upstream dispatchers report about the relayed codes, also to the open streams. */
+  inherit(facts: readonly ServiceFacts[]): void {
+    const { facts: before } = this;
+    if (sameValue(before, facts)) return;
+    this.facts = facts;
+    for (const service of this.services.values()) service.applyFacts();
+    this.core.bulkTasks.each(this.allStreams(), (stream) => {
+      const wasEvents = rangeAt(before, stream.code)?.events === true;
+      // The acceptance that has stated the kind precedes the upstream dispatcher's reload.
+      if (wasEvents && stream.state.relayedKind === 'events' && !stream.service.relaysEvents(stream.code))
+        stream.ensureState().relayedKind = undefined;
+      adoptFacts(stream);
+    });
   }
 
   /** Drops the retained responses of the given entries of the current table. */

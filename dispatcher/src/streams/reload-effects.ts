@@ -132,12 +132,13 @@ export function streamEffects(
     const outcome = outcomeOf(stream, definition, changes, registry.offers);
     add(before, outcome);
     if (outcome !== 'pushed' && outcome !== 'params' && rejectsParams(stream, definition)) add(before, 'rejected');
-    const isRetained = definition.keep.mode !== 'none' && stream.history?.hasValues;
+    const { keep, limits } = stream.service.definitionUnder(definition, stream.code);
+    const isRetained = keep.mode !== 'none' && stream.history?.hasValues;
     if (isRetained && definition.name !== before.name)
       add(before, replaced.includes(definition) ? 'replaced' : 'renamed');
-    if (stream.history?.exceeds(definition.keep, definition.limits.maxKept)) add(before, 'trimmed');
+    if (stream.history?.exceeds(keep, limits.maxKept)) add(before, 'trimmed');
     add(before, 'modes', countOutdatedModes(stream, definition));
-    if (stream.isTable && definition.keep.mode !== 'lastPerKey' && stream.isAskedForRemovals) add(before, 'tables');
+    if (stream.isTable && keep.mode !== 'lastPerKey' && stream.isAskedForRemovals) add(before, 'tables');
   }
   for (const { definition, answers } of registry.allServices()) {
     const isSame = new Map<ServiceDefinition | undefined, boolean>([[undefined, false]]);

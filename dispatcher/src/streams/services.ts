@@ -7,11 +7,13 @@ import { normalizeWithUser } from '../params/per-user.js';
 import type { Offers } from '../providers/offers.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
+import { type CodeRange, rangeAt, within } from '../routing/code-ranges.js';
 import { changedFields } from '../routing/configuration-diff.js';
 import { declarationOf, type ServiceDefinition } from '../routing/service.js';
 import { AnswerCache } from './answers/answer-cache.js';
 import { RelayedRuns } from './answers/numbering.js';
 import type { Commands } from './commands/commands.js';
+import { inherit, type ServiceFacts } from './inheritance.js';
 import { KINDS } from './kinds/index.js';
 import type { StreamKind } from './kinds/kind.js';
 import { LeastLoaded } from './least-loaded.js';
@@ -34,6 +36,8 @@ export interface ServiceOwner {
   readonly placement: Placement | undefined;
   readonly unread: UnreadStreams;
   readonly commands: Commands;
+  /** What upstream dispatchers have reported about the relayed codes, in ascending order. */
+  readonly facts: readonly ServiceFacts[];
   /** The codes for which static providers have a handler. */
   readonly staticOffers: Offers;
   /** Returns the stream that a new request joins. */
@@ -96,6 +100,8 @@ export class Service {
   lostProviderAt = 0;
   /** The service's static providers, in configuration order. */
   private staticProviders: readonly Provider[] = [];
+  /** The definitions of the codes about which an upstream dispatcher has reported. */
+  private inherited: readonly (CodeRange & { readonly definition: ServiceDefinition })[] = [];
 
   constructor(
     readonly core: Core,
@@ -109,6 +115,7 @@ export class Service {
     this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
     this.applyOptions();
+    this.applyFacts();
   }
 
   /** Applies a changed definition without closing streams. Returns true if the send handler changed. */
@@ -122,7 +129,34 @@ export class Service {
     if (!isSame) this.applyOptions();
     if (changed) this.sendHandler = this.findSendHandler();
     this.findProviders(provider);
+    this.applyFacts();
     return changed;
+  }
+
+  applyFacts(): void {
+    const { definition: own, owner } = this;
+    const facts = own.inherits === undefined ? [] : [...within(owner.facts, own)];
+    this.inherited = facts.map((each) => ({ from: each.from, to: each.to, definition: inherit(own, each) }));
+  }
+
+  /** Returns the definition with what a relayed code inherits: its kind, `keep`, `linger`, `loadWait` and `maxKept`. */
+  definitionOf(code: number): ServiceDefinition {
+    const { inherited, definition } = this;
+    return inherited.length === 0 ? definition : (rangeAt(inherited, code)?.definition ?? definition);
+  }
+
+  /** Like `definitionOf`, for an entry that a reload may bring. */
+  definitionUnder(entry: ServiceDefinition, code: number): ServiceDefinition {
+    return entry === this.definition ? this.definitionOf(code) : inherit(entry, rangeAt(this.owner.facts, code));
+  }
+
+  kindOf(code: number): StreamKind {
+    return this.inherited.length === 0 ? this.kind : KINDS[this.definitionOf(code).kind];
+  }
+
+  /** Whether any of the service's codes retains a table. */
+  get hasTables(): boolean {
+    return [this, ...this.inherited].some(({ definition }) => definition.keep.mode === 'lastPerKey');
   }
 
   /** Compiles the params schema and starts an empty cache. */
@@ -162,8 +196,8 @@ export class Service {
   }
 
   /** Counts keys that a stream evicted from its retained responses. Logs a warning only once per service. */
-  keysForgotten({ code }: Stream, count: number): void {
-    const { core, definition } = this;
+  keysForgotten({ code, definition }: Stream, count: number): void {
+    const { core } = this;
     core.counters.forgottenKeys += count;
     const lacksMemory = core.memory.retained.isExhausted;
     core.failures.note('evicted_keys', lacksMemory ? 'memory.limit was reached' : '', code, count);
@@ -224,10 +258,9 @@ export class Service {
       : provider.address !== undefined && providers.includes(provider.id);
   }
 
-  /** Whether an upstream dispatcher reports that it declares a code to serve events. */
+  /** Whether an upstream dispatcher reports that a code serves events. */
   relaysEvents(code: number): boolean {
-    for (const { relay } of this.staticProviders) if (relay?.kindOf(code) === 'events') return true;
-    return false;
+    return this.inherited.length > 0 && rangeAt(this.owner.facts, code)?.events === true;
   }
 
   /** Whether an upstream dispatcher is refused because of its version. */

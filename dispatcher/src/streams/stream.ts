@@ -2,6 +2,7 @@ import { OFFSET, type payload, readU32, type TimerOwner, writeU53 } from '@trunk
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import type { Ending, Missing, Upstream, UpstreamOwner } from '../providers/upstream.js';
+import type { ServiceDefinition } from '../routing/service.js';
 import { AnswerLog } from './answers/answer-log.js';
 import { hasDeclaredRun } from './answers/call-rules.js';
 import type { Command } from './commands/command.js';
@@ -70,7 +71,8 @@ export class Stream implements TimerOwner, UpstreamOwner {
     /** The stream's params, with one character per byte. */
     readonly params: string,
   ) {
-    const { core, definition } = service;
+    const { core } = service;
+    const { definition } = this;
     this.line = core.lines.allocate(this);
     this.serial = core.nextStreamSerial();
     this.since = core.roughNow();
@@ -78,6 +80,11 @@ export class Stream implements TimerOwner, UpstreamOwner {
     this.history?.chargeTo(service.totals);
     if (this.history !== undefined) this.ensureCompleteness();
     if (service.answers !== undefined) this.beginAnswer();
+  }
+
+  /** The service's definition, with what the stream's code inherits from an upstream dispatcher. */
+  get definition(): ServiceDefinition {
+    return this.service.definitionOf(this.code);
   }
 
   get core(): Core {
@@ -101,7 +108,7 @@ export class Stream implements TimerOwner, UpstreamOwner {
 
   /** A command remains one while a reload gives its service another kind. */
   get kind(): StreamKind {
-    return this.command === undefined ? this.service.kind : KINDS.command;
+    return this.command === undefined ? this.service.kindOf(this.code) : KINDS.command;
   }
 
   /** The kind that an upstream dispatcher declares. It decides what readers are told, but not how the stream is served. */

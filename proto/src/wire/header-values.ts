@@ -74,7 +74,7 @@ export const StaleKind = {
 export const StreamUse = {
   IN_USE: 0,
   IDLE: 1,
-  /** These three say who waits for the stream's outcome, and leave it idle or in use (M-239). */
+  /** These three say who waits for the stream's outcome, and leave it idle or in use (§27). */
   CALLER_WAITS: 2,
   READERS_WAIT: 3,
   NOBODY_WAITS: 4,

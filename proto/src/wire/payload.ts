@@ -88,6 +88,10 @@ export interface ServiceFacts {
   serves: string;
   keep: string;
   size: number;
+  events?: boolean;
+  maxKept?: number;
+  lingerMs?: number;
+  loadWaitMs?: number;
 }
 /** @internal */
 export interface Routes {
@@ -97,6 +101,15 @@ export interface Routes {
   services?: ServiceFacts[];
 }
 const NO_FACTS: ServiceFacts = { from: 0, to: 0, name: '', serves: '', keep: '', size: 0 };
+function readFacts({ maxKept, lingerMs, loadWaitMs, ...facts }: Partial<ServiceFacts>): ServiceFacts {
+  return {
+    ...NO_FACTS,
+    ...facts,
+    ...(maxKept !== undefined && { maxKept: plain(maxKept) as number }),
+    ...(lingerMs !== undefined && { lingerMs: plain(lingerMs) as number }),
+    ...(loadWaitMs !== undefined && { loadWaitMs: plain(loadWaitMs) as number }),
+  };
+}
 /** @internal */
 export const routes: Codec<Routes> = {
   encode: (value) => generated.routes.encode(value),
@@ -105,7 +118,7 @@ export const routes: Codec<Routes> = {
     return {
       dispatcher,
       routes: routes.map(({ from = 0, to = 0, path = none }) => ({ from, to, path })),
-      ...(services.length > 0 && { services: services.map((facts) => ({ ...NO_FACTS, ...facts })) }),
+      ...(services.length > 0 && { services: services.map(readFacts) }),
     };
   },
 };

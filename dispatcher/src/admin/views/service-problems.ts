@@ -75,7 +75,7 @@ export async function findServiceProblems(
   let hasTables = false;
   await core.background.each(registry.allServices(), (service) => {
     const { definition, totals, streams } = service;
-    hasTables ||= streams > 0 && definition.keep.mode === 'lastPerKey';
+    hasTables ||= streams > 0 && service.hasTables;
     const queuedFor = overloadedProvider(service, at.now);
     if (queuedFor !== undefined) add({ ...findingOf(service, 'overloaded'), queuedFor: shortName(queuedFor) });
     const errors = totals.errorShare.exceeded(service, at.now);
@@ -115,7 +115,7 @@ export async function findServiceProblems(
 function conditionOf(stream: Stream, now: number): TableCondition | undefined {
   if (!stream.isTable || stream.status !== 'live') return undefined;
   const { isLoading, since } = stream.completeness!;
-  if (isLoading && now - since >= Math.max(LOADING_AFTER, stream.service.definition.loadWait ?? 0)) return 'loading';
+  if (isLoading && now - since >= Math.max(LOADING_AFTER, stream.definition.loadWait ?? 0)) return 'loading';
   return stream.history!.isIncomplete ? 'partial' : undefined;
 }
 

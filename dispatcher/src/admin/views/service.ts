@@ -56,8 +56,9 @@ export const service: View = {
       const holdsDeadLetters = deadLetterQueues(dispatcher).has(entry);
       return writeJson({ kind: 'queue', name: entry.declaration.name, holdsDeadLetters })!;
     }
-    const { definition, paramsSchema } = registry.service(code) ?? invalid(`no service has the code ${code}`);
-    const { name, from, to, push, serves, params } = definition;
+    const service = registry.service(code) ?? invalid(`no service has the code ${code}`);
+    const { paramsSchema } = service;
+    const { name, from, to, push, serves, params, keep } = service.definitionOf(code);
     return writeJson({
       kind: 'live',
       name,
@@ -65,6 +66,7 @@ export const service: View = {
       to,
       push,
       serves,
+      keep: keep.mode === 'none' ? undefined : keep.mode,
       params,
       fields: paramsSchema && describeFields(paramsSchema.rule),
     })!;

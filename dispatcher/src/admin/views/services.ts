@@ -1,5 +1,6 @@
 import { type ColumnMetric, type Columns, counter, integer, type ListColumn, text } from '../../core/columns.js';
 import type { QueueEntry } from '../../queues/index.js';
+import type { ServiceDefinition } from '../../routing/service.js';
 import { errorPercentOf, latencyOf, type RequestCounts } from '../../streams/outcomes/last-minute.js';
 import { ServiceTotals } from '../../streams/service-totals.js';
 import { Service } from '../../streams/services.js';
@@ -15,10 +16,16 @@ const totalsOf = (entry: Entry): ServiceTotals => (isQueue(entry) ? nothing : en
 const rangeEnd = (entry: Entry, end: 'from' | 'to'): number =>
   isQueue(entry) ? entry.declaration.code : entry.definition[end];
 
+/** The codes of a relayed range can inherit different options, so a range shows its own. */
+function definitionOf(service: Service): ServiceDefinition {
+  const { from, to } = service.definition;
+  return from === to ? service.definitionOf(from) : service.definition;
+}
+
 /** Defines a column for a duration option. A duration of 0 is shown as "off". */
 function duration(description: string, name: 'resendAfter' | 'probeAfter' | 'linger' | 'cache'): ListColumn<Entry> {
   return text(description, (entry) => {
-    const ms = isQueue(entry) ? 0 : (entry.definition[name] ?? 0);
+    const ms = isQueue(entry) ? 0 : (definitionOf(entry)[name] ?? 0);
     return ms === 0 ? 'off' : `${ms}ms`;
   });
 }

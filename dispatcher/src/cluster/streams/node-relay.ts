@@ -1,4 +1,4 @@
-import { Flag, OFFSET, payload, RoutesQuery, readU32, readU53, type Session, Type } from '@trunkline/proto/internal';
+import { Flag, OFFSET, payload, readU32, readU53, type Session, Type } from '@trunkline/proto/internal';
 import { Relay } from '../../protocol/relay/relay.js';
 import { type Continuation, RelayRequest } from '../../protocol/relay/relay-request.js';
 import type { Upstream } from '../../providers/upstream.js';
@@ -68,11 +68,6 @@ export class NodeRelay extends Relay {
   /** Sends a control message about an upstream subscription, unless the subscription has ended. */
   send({ generation, stream }: Upstream, type: number, bytes: Uint8Array): void {
     if (this.requests.has(generation)) this.peer?.session.send({ type, code: stream.code }, bytes);
-  }
-
-  /** The nodes of a cluster have the same services. */
-  protected override get routesQuery(): number {
-    return RoutesQuery.PLAIN;
   }
 
   override control(session: Session, type: number, batch: Uint8Array, at: number): void {

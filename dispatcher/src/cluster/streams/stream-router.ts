@@ -1,8 +1,8 @@
-import { type Flushable, Timer, type TimerOwner } from '@trunkline/proto/internal';
+import { type Flushable, type payload, Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { ProviderMessages } from '../../protocol/provider-messages.js';
 import type { ProviderSessions } from '../../protocol/provider-sessions.js';
-import type { RelayRouting } from '../../protocol/relay/relay.js';
+import type { Relay, RelayRouting } from '../../protocol/relay/relay.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Configuration } from '../../routing/configuration.js';
@@ -61,6 +61,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
   private readonly messages: ProviderMessages;
   private readonly sessions: ProviderSessions;
   private readonly recorder: Recorder;
+  private readonly relays: ClusterHost['relays'];
   private readonly links: NodeLinks;
   private readonly finishing: FinishingRequests;
   private readonly earlierRuns: EarlierRuns;
@@ -90,7 +91,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
 
   /** @param key The token that other nodes present to this node. */
   constructor(
-    { core, registry, recorder, providerMessages, providerSessions, sourceRunners }: ClusterHost,
+    { core, registry, recorder, relays, providerMessages, providerSessions, sourceRunners }: ClusterHost,
     private readonly cluster: ClusterOptions,
     key: string,
     onDisplaced: () => void,
@@ -98,6 +99,7 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     this.core = core;
     this.registry = registry;
     this.recorder = recorder;
+    this.relays = relays;
     this.messages = providerMessages;
     this.sessions = providerSessions;
     const { context, log } = core;
@@ -415,10 +417,10 @@ export class StreamRouter implements Placement, RelayRouting, TimerOwner, Flusha
     return { core, messages, sessions, transport, self, routing: this, onUp: () => this.assignWaiting() };
   }
 
-  /**
-   * Does nothing. Requests cannot loop between nodes, because an owner forwards one only to a node that runs it.
-   */
-  received(): void {}
+  /** Takes only the service facts. Requests cannot loop between nodes, because an owner forwards one only to a node that runs it. */
+  received(node: Relay, routes: payload.Routes): void {
+    this.relays.receivedFromNode(node, routes);
+  }
 
   refusalOf(): undefined {
     return undefined;

@@ -391,7 +391,7 @@ export class HttpClients implements StreamServices {
     const fields = { request: 1, params, filter, start, call: true, execution, command };
     const message = requestMessage(session, code, fields, validTrace(traceparent, tracestate));
     // A lingering stream that retains nothing would make the next caller wait for a change.
-    if (isValue && service?.definition.keep.mode !== 'none') {
+    if (isValue && service?.definitionOf(code).keep.mode !== 'none') {
       session.linger = lingerAfterValue(this.dispatcher.configuration, code);
     }
     const request = { code, message, timeoutMs: single.timeout, member: () => memberOf(peer) };

@@ -75,8 +75,8 @@ export class ValueAnswer extends SingleAnswer {
    * A service with `cache` may also have endless streams. If it retains responses, they are current values, so a stream
    * that has been open for `loadWait` is read like one without `cache`.
    */
-  private limitWaitForEnd({ core, service, since }: Stream): void {
-    const remaining = since + (service.definition.loadWait ?? LOAD_WAIT) - core.roughNow();
+  private limitWaitForEnd({ core, definition, since }: Stream): void {
+    const remaining = since + (definition.loadWait ?? LOAD_WAIT) - core.roughNow();
     if (remaining <= 0) {
       this.awaitsEnd = false;
       return;

@@ -38,7 +38,7 @@ const LAST_PER_KEY = 10_000;
 
 const keep = either(
   '"none", "last", "lastPerKey", {"lastPerKey": NUMBER} or {"ring": NUMBER}',
-  `Responses to retain for late subscribers: \`"none"\`, \`"last"\`, \`"lastPerKey"\` (${LAST_PER_KEY} keys), \`{"lastPerKey": N}\`, or \`{"ring": N}\` for the last N responses.`,
+  `Responses to retain for late subscribers: \`"none"\`, \`"last"\`, \`"lastPerKey"\` (${LAST_PER_KEY} keys), \`{"lastPerKey": N}\`, or \`{"ring": N}\` for the last N responses. A relayed service [inherits](relay.md#inherited-options) it.`,
   choice(['none', 'last', 'lastPerKey']).convert(
     (mode): Keep => (mode === 'lastPerKey' ? { mode, max: LAST_PER_KEY } : { mode }),
   ),

@@ -1,9 +1,11 @@
 // Warns of the options with which an edge loses something that its upstream dispatcher declares or retains.
 import type { Log } from '@trunkline/proto';
+import { within } from '../../routing/code-ranges.js';
 import { parseProviderName } from '../../routing/relay-name.js';
 import type { ServiceDefinition } from '../../routing/service.js';
-import { type Piece, within } from './relay-routes.js';
-import { isStateMode, type ReportedFacts, reportedKind, type ServiceFacts, sizeOf } from './service-facts.js';
+import { isStateMode, type ServiceFacts, sizeOf } from '../../streams/inheritance.js';
+import type { Piece } from './relay-routes.js';
+import type { ReportedFacts } from './service-facts.js';
 
 /** Maximum number of services that are named at a time. */
 const MAX_WARNINGS = 100;
@@ -18,21 +20,21 @@ function keepText(mode: string, size: number): string {
   return size > 0 ? `{"${mode}": ${size}}` : `"${mode}"`;
 }
 
-function keepLoss({ keep }: ServiceDefinition, facts: ServiceFacts): string | undefined {
+function keepLoss({ keep, inherits }: ServiceDefinition, facts: ServiceFacts): string | undefined {
+  if (inherits?.includes('keep')) return undefined;
   const retainsAll =
     facts.keep === 'last' ? keep.mode !== 'none' : keep.mode === facts.keep && sizeOf(keep) >= facts.size;
   const here = `"keep" is ${keepText(keep.mode, sizeOf(keep))} here`;
-  if (Object.hasOwn(MISSED, facts.keep) && !retainsAll)
-    return `${here}, so ${MISSED[facts.keep]}: set it to ${keepText(facts.keep, facts.size)}`;
-  if (reportedKind(facts) === 'events' && isStateMode(keep.mode) && !isStateMode(facts.keep))
-    return `${here}, so an old event counts as a current value: set it to "none" or a ring`;
+  if (Object.hasOwn(MISSED, facts.keep) && !retainsAll) return `${here}, so ${MISSED[facts.keep]}: remove it`;
+  if (facts.serves === 'events' && isStateMode(keep.mode) && !isStateMode(facts.keep))
+    return `${here}, so an old event counts as a current value: remove it`;
   return undefined;
 }
 
 /** Returns what each option loses, with its remedy. */
 function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
   const { cache, overflow, returnHandlers, retry } = service;
-  const isEvents = reportedKind(facts) === 'events';
+  const isEvents = facts.serves === 'events';
   const skips = (option: string) =>
     `the default in "${option}" is "latest", which skips events without a gap: list another first`;
   return [
@@ -40,7 +42,7 @@ function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
     isEvents && cache !== undefined && '"cache" replays old events in place of new ones: remove it',
     isEvents && overflow[0] === 'latest' && skips('overflow'),
     isEvents && returnHandlers[0] === 'latest' && skips('returnHandlers'),
-    reportedKind(facts) === 'call' &&
+    facts.serves === 'calls' &&
       retry !== undefined &&
       '"retry" can run a failed call again: set it only where the providers connect',
   ].filter((loss) => typeof loss === 'string');

@@ -4,10 +4,10 @@ import type { Waiting } from '../../streams/answers/waiting.js';
 import { isInterruption } from '../../streams/delivery/announcements.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
+import { isStateMode } from '../../streams/inheritance.js';
 import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Resync } from './resync.js';
-import { isStateMode } from './service-facts.js';
 
 const NO_EPOCH = new Uint8Array(0);
 const { KEPT, LIVE, AFTER } = payload.StartFrom;
@@ -90,12 +90,15 @@ export class RelayRequest {
       this.resumedRunAt = place.resumedRunAt ?? place.upstream.startedAt;
       return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
     }
-    const { mode } = this.upstream.stream.service.definition.keep;
+    const { keep, inherits } = streamOf(this.upstream).definition;
+    const { mode } = keep;
+    // The facts of a dispatcher that has just connected arrive only after this request has left.
+    const mayRetain = mode !== 'none' || inherits?.includes('keep') === true;
     // When resubscribing, request the retained responses again only if they represent current state. If they are
     // events, subscribers would receive them twice.
     const isState = isStateMode(mode) && !servesEvents(streamOf(this.upstream));
     this.mayHaveMissed = !isNew && !isState;
-    return { from: isState || (isNew && mode !== 'none') ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
+    return { from: isState || (isNew && mayRetain) ? KEPT : LIVE, sequence: 0, epoch: NO_EPOCH, count: 0 };
   }
 
   /** Whether the responses belong to a snapshot, or to a state that the upstream dispatcher is still loading. */

@@ -1,3 +1,4 @@
+import { type CodeRange, within } from '../../routing/code-ranges.js';
 import type { ForwardingTable } from '../../routing/forwarding-table.js';
 
 /** Length of a dispatcher ID, in bytes. */
@@ -22,11 +23,6 @@ export interface KnownRoutes {
 
 /** The codes for which one service is the narrowest entry. */
 export type Piece = ReturnType<ForwardingTable['pieces']>[number];
-
-export interface CodeRange {
-  readonly from: number;
-  readonly to: number;
-}
 
 /**
  * Computes the routes of all relayed service codes, grouped by relay.
@@ -73,26 +69,6 @@ function routesThrough(self: string, own: readonly CodeRange[], { dispatcher, ro
     }
   }
   return found;
-}
-
-/** Yields the parts of ascending, disjoint ranges that lie within another range. */
-export function* within<Range extends CodeRange>(ranges: readonly Range[], { from, to }: CodeRange): Generator<Range> {
-  for (let index = firstFrom(ranges, from); index < ranges.length && ranges[index]!.from <= to; index++) {
-    const range = ranges[index]!;
-    yield { ...range, from: Math.max(from, range.from), to: Math.min(to, range.to) };
-  }
-}
-
-/** Returns the index of the first range that ends at or after `code`. */
-export function firstFrom(ranges: readonly CodeRange[], code: number): number {
-  let low = 0;
-  let high = ranges.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (ranges[middle]!.to < code) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /** Truncates a path at this dispatcher's ID, so that paths in a loop do not grow forever. */

@@ -18,10 +18,13 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { RelayPort } from '../../providers/provider.js';
 import type { Ending, Missing, Upstream } from '../../providers/upstream.js';
+import { rangeAt } from '../../routing/code-ranges.js';
+import { adoptFacts } from '../../streams/adopt-service.js';
 import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { affects, WAITING_REPORTS, type WaitingChange, waitingOf } from '../../streams/answers/waiting.js';
 import { isInterruption } from '../../streams/delivery/announcements.js';
+import type { ServiceFacts } from '../../streams/inheritance.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { firstResponse } from '../../streams/status/event-runs.js';
 import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
@@ -32,10 +35,7 @@ import { joinUpstream, rejoinUpstream } from './joining.js';
 import { LinkDelay } from './link-delay.js';
 import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
 import { RelayRequest } from './relay-request.js';
-import { firstFrom } from './relay-routes.js';
 import { Resync, Resyncs } from './resync.js';
-import type { ServiceFacts } from './service-facts.js';
-import { reportedKind } from './service-facts.js';
 
 /** A relay subscribes to all responses, because filters and return handlers are applied locally. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
@@ -96,16 +96,15 @@ export class Relay implements RelayPort {
     this.peer = peer;
     const { session } = peer;
     this.delay = new LinkDelay(session, this.core.context.timers, () => this.delayChanged());
-    session.send({ type: Type.ROUTES, sequence: this.routesQuery });
+    session.send({ type: Type.ROUTES, sequence: RoutesQuery.WITH_SERVICES });
   }
 
-  protected get routesQuery(): number {
-    return RoutesQuery.WITH_SERVICES;
+  get isConnected(): boolean {
+    return this.peer !== undefined;
   }
 
-  kindOf(code: number): 'events' | 'call' | undefined {
-    const facts = this.services[firstFrom(this.services, code)];
-    return facts !== undefined && facts.from <= code ? reportedKind(facts) : undefined;
+  servesCalls(code: number): boolean {
+    return rangeAt(this.services, code)?.serves === 'calls';
   }
 
   snapshotProgressAt({ generation }: Upstream): number {
@@ -413,6 +412,9 @@ export class Relay implements RelayPort {
     }
     const { upstream } = request;
     const stream = streamOf(upstream);
+    // The work that follows new facts is time-sliced, but the snapshot needs its buffer now.
+    adoptFacts(stream);
+    if (!this.requests.has(request.id)) return;
     const joined = readU53(batch, at + OFFSET.sequence);
     if (request.notice !== '') request.notice = 'TIMEOUT';
     // Exchanging one outage for another could replace the retained responses with older ones.

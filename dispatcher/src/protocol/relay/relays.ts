@@ -1,16 +1,29 @@
 import { HEADER_BYTES, keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto/internal';
+import { NODE } from '../../access/access.js';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending } from '../../providers/upstream.js';
-import { ForwardingTable } from '../../routing/forwarding-table.js';
+import { overlaid } from '../../routing/code-ranges.js';
 import { parseProviderName } from '../../routing/relay-name.js';
-import type { ServiceDefinition } from '../../routing/service.js';
+import type { ServiceFacts } from '../../streams/inheritance.js';
+import type { Registry } from '../../streams/registry.js';
 import type { ProviderMessages } from '../provider-messages.js';
 import { EdgeWarnings } from './edge-warnings.js';
 import { Relay, type RelayRouting } from './relay.js';
-import { type CodeRoute, findRoutes, ID_BYTES, isLoop, type KnownRoutes, MAX_ROUTES } from './relay-routes.js';
-import { describeServices, factsFor, readFacts, type ServiceFacts } from './service-facts.js';
+import {
+  type CodeRoute,
+  findRoutes,
+  ID_BYTES,
+  isLoop,
+  type KnownRoutes,
+  MAX_ROUTES,
+  type Piece,
+} from './relay-routes.js';
+import { describeServices, factsFor, fitting, readFacts, relayedFacts } from './service-facts.js';
+
+const TOO_MANY_SERVICES =
+  'the list of services is too large for an edge, which cannot inherit "keep" from this code on: raise session.maxMessage at the edge';
 
 interface Downstream {
   readonly takesFacts: boolean;
@@ -32,6 +45,10 @@ export class Relays implements RelayRouting {
   private routes: readonly CodeRoute[] = [];
   /** Undefined until a downstream dispatcher needs them. */
   private facts: readonly ServiceFacts[] | undefined = undefined;
+  /** What the connected upstream dispatchers report. The other nodes of a cluster are told, because their links may be down. */
+  private firstHand: readonly ServiceFacts[] = [];
+  /** The links over which other nodes have sent such a report. */
+  private readonly nodes = new Set<Relay>();
   private readonly log: Log;
   private readonly warnings: EdgeWarnings;
   private readonly reportedBy = (provider: string) => this.relays.get(provider)?.services;
@@ -39,7 +56,7 @@ export class Relays implements RelayRouting {
   constructor(
     private readonly core: Core,
     private readonly messages: ProviderMessages,
-    private readonly services: () => readonly ServiceDefinition[],
+    private readonly registry: Registry,
   ) {
     this.log = core.log;
     this.warnings = new EdgeWarnings(core.log);
@@ -96,8 +113,15 @@ export class Relays implements RelayRouting {
     this.update();
   }
 
+  receivedFromNode(node: Relay, { services = [] }: payload.Routes): void {
+    node.services = readFacts(services);
+    if (services.length === 0) return;
+    this.nodes.add(node);
+    this.update();
+  }
+
   private get pieces() {
-    return new ForwardingTable(this.services()).pieces();
+    return this.registry.table.pieces();
   }
 
   private update(): void {
@@ -124,7 +148,27 @@ export class Relays implements RelayRouting {
         if (ending !== undefined) relay.refuse(upstream, ending);
       });
     }
+    this.inheritFacts(pieces);
     this.announce();
+  }
+
+  /** A code that nobody reports keeps its last facts, so that an outage does not discard what its streams retain. */
+  private inheritFacts(pieces: readonly Piece[]): void {
+    const relayed = pieces.filter(({ service }) => service.inherits !== undefined);
+    this.firstHand = relayedFacts(relayed, (provider) => this.currentFacts(provider));
+    for (const node of this.nodes) if (!node.isConnected) this.nodes.delete(node);
+    const lists = [this.firstHand, ...[...this.nodes].map(({ services }) => services), this.registry.facts];
+    this.registry.inherit(relayed.flatMap((piece) => [...overlaid(lists, piece)]));
+  }
+
+  /** The facts about codes in a loop are this dispatcher's own, and could circulate forever. */
+  private currentFacts(provider: string): readonly ServiceFacts[] | undefined {
+    if (!this.known.has(provider)) return undefined;
+    const loops = this.loops.get(provider) ?? [];
+    const facts = this.reportedBy(provider);
+    return loops.length === 0
+      ? facts
+      : facts?.filter(({ from, to }) => !loops.some((loop) => loop.from <= to && from <= loop.to));
   }
 
   refusalOf({ name, label }: Relay, code: number): Ending | undefined {
@@ -142,18 +186,22 @@ export class Relays implements RelayRouting {
     const plain = payload.routes.encode(fields);
     for (const peer of peers) {
       const downstream = this.downstream.get(peer)!;
-      const services = downstream.takesFacts ? this.factsOf(peer, plain.length) : [];
+      const facts = downstream.takesFacts ? this.factsOf(peer) : [];
+      const services = fitting(facts, peer.session.peerMaxMessage - HEADER_BYTES - plain.length);
       const bytes = services.length === 0 ? plain : payload.routes.encode({ ...fields, services });
       const text = paramsKey(bytes);
       if (downstream.sent === text) continue;
       downstream.sent = text;
+      const omitted = facts[services.length];
+      if (omitted !== undefined) this.log.error({ failure: 'limit', code: omitted.from }, TOO_MANY_SERVICES);
       peer.session.send({ type: Type.ROUTES }, bytes);
     }
   }
 
-  private factsOf({ principal, session }: Peer, routeBytes: number): ServiceFacts[] {
-    this.facts ??= describeServices(this.pieces, this.reportedBy);
-    return factsFor(principal.role, this.facts, session.peerMaxMessage - HEADER_BYTES - routeBytes);
+  private factsOf({ principal }: Peer): readonly ServiceFacts[] {
+    if (principal === NODE) return this.firstHand;
+    this.facts ??= describeServices(this.pieces, this.registry.facts);
+    return factsFor(principal.role, this.facts);
   }
 }
 

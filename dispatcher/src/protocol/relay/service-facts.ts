@@ -1,10 +1,10 @@
 // What a dispatcher tells its edges about its services (PROTOCOL.md §48).
-import type { payload } from '@trunkline/proto/internal';
 import type { AccessRole } from '../../access/role.js';
-import { declaresEvents, type Keep, type ServiceDefinition } from '../../routing/service.js';
-import { type CodeRange, MAX_ROUTES, type Piece, within } from './relay-routes.js';
-
-export type ServiceFacts = Readonly<payload.ServiceFacts>;
+import { LOAD_WAIT } from '../../options/tables/streams.js';
+import { type CodeRange, overlaid, within } from '../../routing/code-ranges.js';
+import { declaresEvents, type ServiceDefinition } from '../../routing/service.js';
+import { inherit, isStateMode, type ServiceFacts, sizeOf } from '../../streams/inheritance.js';
+import type { Piece } from './relay-routes.js';
 
 /** Returns what a relay's dispatcher has reported, in ascending order of codes. */
 export type ReportedFacts = (provider: string) => readonly ServiceFacts[] | undefined;
@@ -12,12 +12,7 @@ export type ReportedFacts = (provider: string) => readonly ServiceFacts[] | unde
 /** Maximum length of a service's name in the facts, in characters. */
 const MAX_NAME = 64;
 /** Maximum size of an entry on the wire, apart from its name, in bytes. */
-const ENTRY_BYTES = 48;
-
-export const sizeOf = (keep: Keep): number =>
-  keep.mode === 'ring' ? keep.size : keep.mode === 'lastPerKey' ? keep.max : 0;
-
-export const isStateMode = (mode: string): boolean => mode === 'last' || mode === 'lastPerKey';
+const ENTRY_BYTES = 80;
 
 const shortened = (name: string): string => name.slice(0, MAX_NAME).toWellFormed();
 
@@ -28,55 +23,68 @@ function servesOf(service: ServiceDefinition): string {
   return declaresEvents(service) || (kind === 'push' && !isStateMode(keep.mode)) ? 'events' : '';
 }
 
-/** Returns the kind that an upstream dispatcher declares, if any. */
-export const reportedKind = ({ serves }: ServiceFacts): 'events' | 'call' | undefined =>
-  serves === 'calls' ? 'call' : serves === 'events' ? 'events' : undefined;
+/** @param upstream What the upstream dispatcher has reported, if the codes are relayed. */
+function describe({ from, to }: CodeRange, own: ServiceDefinition, upstream?: ServiceFacts): ServiceFacts {
+  const service = inherit(own, upstream);
+  const { name, kind, keep, limits, linger, loadWait = LOAD_WAIT } = service;
+  const serves = servesOf(service) || (upstream?.serves ?? '');
+  return {
+    from,
+    to,
+    name: shortened(name),
+    serves,
+    keep: keep.mode,
+    size: sizeOf(keep),
+    events: serves === 'events' || kind === 'events' || upstream?.events === true,
+    maxKept: limits.maxKept,
+    // A declared call does not linger.
+    lingerMs: serves === 'calls' ? 0 : linger,
+    loadWaitMs: loadWait,
+  };
+}
 
-/** Describes the services that can be relayed and that declare or retain something. */
-export function describeServices(pieces: readonly Piece[], reportedBy: ReportedFacts): ServiceFacts[] {
+/**
+ * Describes the services that can be relayed. Codes whose retention is not known yet are left out, so that the edges
+ * of a dispatcher that has just started keep what they know.
+ * @param inherited The facts about the relayed codes.
+ */
+export function describeServices(pieces: readonly Piece[], inherited: readonly ServiceFacts[]): ServiceFacts[] {
   return pieces.flatMap((piece) => {
     const { service } = piece;
-    const { name, keep, perUser, kind } = service;
+    const { perUser, kind, inherits } = service;
     if (perUser || kind === 'command') return [];
-    const own = { name: shortened(name), keep: keep.mode, size: sizeOf(keep) };
-    return declaredParts(piece, reportedBy)
-      .filter((part) => part.serves !== '' || keep.mode !== 'none')
-      .map(({ from, to, serves }) => ({ from, to, serves, ...own }));
+    if (inherits === undefined) return [describe(piece, service)];
+    const known = [...within(inherited, piece)].map((facts) => describe(facts, service, facts));
+    return inherits.includes('keep') ? known : [...overlaid([known, [describe(piece, service)]], piece)];
   });
 }
 
-/** Divides a piece by what it serves. A relayed service passes on the declarations of its first dispatcher that has any. */
-function declaredParts(piece: Piece, reportedBy: ReportedFacts): (CodeRange & { serves: string })[] {
-  const { from, to, service } = piece;
-  const serves = servesOf(service);
-  if (serves !== '' || service.providers === 'dynamic') return [{ from, to, serves }];
-  const declaredAt = (provider: string) =>
-    [...within(reportedBy(provider) ?? [], piece)].filter((facts) => facts.serves !== '');
-  const parts = [];
-  let next = from;
-  for (const declared of service.providers.map(declaredAt).find(({ length }) => length > 0) ?? []) {
-    if (declared.from > next) parts.push({ from: next, to: declared.from - 1, serves });
-    parts.push(declared);
-    next = declared.to + 1;
-  }
-  return next > to ? parts : [...parts, { from: next, to, serves }];
+/** Returns the facts about the relayed codes, each from the first of its service's relays that has reported any. */
+export function relayedFacts(pieces: readonly Piece[], reportedBy: ReportedFacts): ServiceFacts[] {
+  return pieces.flatMap((piece) => {
+    const { providers } = piece.service;
+    const lists = providers === 'dynamic' ? [] : providers.map((provider) => reportedBy(provider) ?? []);
+    return [...overlaid(lists, piece)];
+  });
 }
 
-/** Returns the facts about the codes to which a role may subscribe, as far as they fit into a number of bytes. */
-export function factsFor(role: AccessRole, all: readonly ServiceFacts[], room: number): ServiceFacts[] {
+/** Returns the facts about the codes to which a role may subscribe. */
+export const factsFor = (role: AccessRole, all: readonly ServiceFacts[]): ServiceFacts[] =>
+  role.codes('subscribe').flatMap((range) => [...within(all, range)]);
+
+/** Returns the first facts that fit into a number of bytes. */
+export function fitting(facts: readonly ServiceFacts[], room: number): ServiceFacts[] {
   let left = room;
-  const fits = ({ name }: ServiceFacts) => {
+  return facts.filter(({ name }) => {
     left -= ENTRY_BYTES + 3 * name.length;
     return left >= 0;
-  };
-  const allowed = role.codes('subscribe').flatMap((range) => [...within(all, range)]);
-  return allowed.slice(0, MAX_ROUTES).filter(fits);
+  });
 }
 
 /** Returns the entries of a received list that are in order. */
 export function readFacts(received: readonly ServiceFacts[]): ServiceFacts[] {
   const facts: ServiceFacts[] = [];
-  for (const each of received.slice(0, MAX_ROUTES)) {
+  for (const each of received) {
     if (each.from <= each.to && each.from > (facts.at(-1)?.to ?? -1))
       facts.push({ ...each, name: shortened(each.name) });
   }

@@ -55,7 +55,7 @@ export const hasDeclaredRun = (stream: Stream): boolean =>
 
 /** Whether a subscription is a declared call at an upstream dispatcher, which may not have accepted it yet. */
 export const isRelayedRun = (stream: Stream, { provider }: Upstream): boolean =>
-  provider.relay !== undefined && (isReadAsCall(stream) || provider.relay.kindOf(stream.code) === 'call');
+  provider.relay !== undefined && (isReadAsCall(stream) || provider.relay.servesCalls(stream.code));
 
 /** Whether nobody waits for a declared call, here or behind a relay. */
 export const isAbandoned = (stream: Stream): boolean => servesCalls(stream) && stream.linger?.isUnused === true;

@@ -41,7 +41,7 @@ export function createHistory(keep: Keep, maxBytes: number, since: number): Hist
 /** Whether a stream's buffer of retained responses was created with the given options. */
 export function isHistoryOf(kept: History | undefined, keep: Keep, maxBytes: number): boolean {
   if (kept === undefined) return keep.mode === 'none';
-  return kept.maxBytes === maxBytes && JSON.stringify(kept.keep) === JSON.stringify(keep);
+  return kept.maxBytes === maxBytes && (kept.keep === keep || JSON.stringify(kept.keep) === JSON.stringify(keep));
 }
 
 /** Retains only the latest response, which supersedes all earlier responses. */

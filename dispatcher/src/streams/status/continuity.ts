@@ -33,7 +33,7 @@ export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 
 /** Whether the service serves events, here or at an upstream dispatcher. */
 export const servesEvents = (stream: Stream): boolean =>
-  stream.service.definition.kind === 'events' || stream.relayedKind === 'events';
+  stream.definition.kind === 'events' || stream.relayedKind === 'events';
 
 /** Whether the retained responses are a state that a provider can send again. An edge's `keep` does not make events one. */
 export const retainsState = (stream: Stream): boolean => stream.history?.isState === true && !servesEvents(stream);

@@ -107,7 +107,7 @@ test('an answer whose beginning is missing has a gap before its error', async ()
 });
 
 test('an answer does not complete with a row that a resync has repeated', async () => {
-  const { world, watch, set, run, reload } = await chain([{ ...TABLE, cache: '1m' }, {}]);
+  const { world, watch, set, run, reload } = await chain([{ ...TABLE, cache: '1m' }, { keep: 'none' }]);
   const lines = await watch();
   await set('a', 1);
   await reload(1, { keep: 'last' });

@@ -8,7 +8,7 @@ const EDGE = 'tcp://127.0.0.1:7401';
 test('a stream with a ring stays open for a limited time after a relay link breaks', async () => {
   const world = new MemoryRelays();
   await world.start(CENTRE, [{ code: 1, keep: { ring: 10 }, probeAfter: '0s' }]);
-  await world.start(EDGE, [{ code: 1, providers: [{ address: CENTRE, kind: 'dispatcher' }] }]);
+  await world.start(EDGE, [{ code: 1, keep: 'none', providers: [{ address: CENTRE, kind: 'dispatcher' }] }]);
   const [provider, subscriber] = [await world.provider(CENTRE, 1), await world.peer(EDGE)];
   subscriber.request(1, 1);
   await world.settle();

@@ -24,20 +24,22 @@ async function connect(central: object[], atEdge: object) {
 }
 
 for (const [central, edge, expected] of [
-  [EVENTS, { keep: 'last' }, /^"keep" is "last" here, .* set it to \{"ring": 10\}$/],
-  [EVENTS, {}, /^"keep" is "none" here/],
+  [EVENTS, { keep: 'last' }, /^"keep" is "last" here, .*: remove it$/],
+  [EVENTS, { keep: 'none' }, /^"keep" is "none" here/],
   [EVENTS, { keep: { ring: 9 } }, /^"keep" is \{"ring": 9\} here/],
   [{ serves: 'events' }, { keep: 'last' }, /^"keep" is "last" here, so an old event/],
-  [pushed, { keep: 'last' }, /set it to \{"ring": 1000\}$/],
-  [{ keep: 'last' }, {}, /no current value: set it to "last"$/],
-  [{ keep: 'lastPerKey' }, { keep: 'last' }, /lack rows: set it to \{"lastPerKey": 10000\}$/],
+  [pushed, { keep: 'last' }, /miss responses/],
+  [{ keep: 'last' }, { keep: 'none' }, /no current value: remove it$/],
+  [{ keep: 'lastPerKey' }, { keep: 'last' }, /lack rows: remove it$/],
   [{ keep: { lastPerKey: 10_001 } }, { keep: 'lastPerKey' }, /lack rows/],
   [EVENTS, { keep: EVENTS.keep, cache: '1m' }, /^"cache"/],
   [EVENTS, { keep: EVENTS.keep, overflow: ['latest'] }, /"overflow"/],
-  [EVENTS, { returnHandlers: ['latest'] }, /^"keep" .*"returnHandlers"/],
+  [EVENTS, { returnHandlers: ['latest'] }, /"returnHandlers"/],
   [CALLS, { retry: true }, /^"retry"/],
   [EVENTS, { keep: { ring: 10 }, retry: true }],
   [{ serves: 'events' }, {}],
+  [EVENTS, {}],
+  [{ keep: 'last' }, {}],
   [{ keep: 'last' }, { keep: 'lastPerKey' }],
   [{ keep: 'lastPerKey' }, { keep: 'lastPerKey' }],
   [CALLS, { keep: 'last', failoverAfter: '5s' }],
@@ -75,7 +77,7 @@ test('an edge warns once per central service, and again only after a reload has 
 
 test('an edge names at most 100 services at a time', async () => {
   const central = Array.from({ length: 150 }, (_, index) => ({ code: index + 1, keep: 'last' }));
-  const { system } = await connect(central, {});
+  const { system } = await connect(central, { keep: 'none' });
   assert.equal(losses(system).length, 101);
   assert.match(losses(system).at(-1)!, /further relayed services/);
 });
@@ -101,7 +103,8 @@ test('an edge passes on the declarations of its central dispatcher, with its own
   assert.deepEqual(summary((await factsAt(system, EDGE))()), [
     '1-4  last',
     '5-5 calls last',
-    '6-998  last',
+    '6-6  last',
+    '7-998  last',
     '999-999 events last',
   ]);
   assert.deepEqual((await factsAt(system, EDGE, { sequence: 0 }))(), []);
@@ -123,13 +126,15 @@ test('the facts cover only the codes of the role, also after a reload', async ()
   assert.deepEqual(summary(facts()), ['20-20 calls none']);
 });
 
-test('the facts end at 10,000 ranges, or at the size limit of the edge', async () => {
+test('the facts end only at the size limit of the edge, which is logged', async () => {
   const system = new MemoryRelays();
   await system.start(
     CENTRE,
     Array.from({ length: 10_050 }, (_, index) => ({ code: index + 1, keep: 'last' })),
   );
-  assert.equal((await factsAt(system, CENTRE))().length, 10_000);
+  assert.equal((await factsAt(system, CENTRE))().length, 10_050);
+  assert.deepEqual(system.errors.get(CENTRE), []);
   const { length } = (await factsAt(system, CENTRE, { limits: { maxMessage: 65_536 } }))();
   assert.ok(length > 500 && length < 10_000, `${length} ranges`);
+  assert.match(system.errors.get(CENTRE)!.join(), /too large for an edge/);
 });

@@ -1,0 +1,41 @@
+// What a relayed service takes from its upstream dispatcher (PROTOCOL.md §48).
+import type { payload } from '@trunkline/proto/internal';
+import { type InheritedOption, impliedKind, type Keep, type ServiceDefinition } from '../routing/service.js';
+
+export type ServiceFacts = Readonly<payload.ServiceFacts>;
+
+export const sizeOf = (keep: Keep): number =>
+  keep.mode === 'ring' ? keep.size : keep.mode === 'lastPerKey' ? keep.max : 0;
+
+export const isStateMode = (mode: string): boolean => mode === 'last' || mode === 'lastPerKey';
+
+function reportedKeep({ keep: mode, size }: ServiceFacts): Keep {
+  if (mode === 'last') return { mode };
+  if (mode === 'lastPerKey' && size > 0) return { mode, max: size };
+  return mode === 'ring' && size > 0 ? { mode, size } : { mode: 'none' };
+}
+
+/** @param byDefault The `keep` of `defaults`, which applies where it adds to the upstream one without contradicting it. */
+function inheritedKeep(byDefault: Keep, facts: ServiceFacts): Keep {
+  const reported = reportedKeep(facts);
+  if (reported.mode === 'none') return facts.serves !== '' && isStateMode(byDefault.mode) ? reported : byDefault;
+  return reported.mode === byDefault.mode && sizeOf(byDefault) >= sizeOf(reported) ? byDefault : reported;
+}
+
+/** Returns the definition that applies to the codes of a relayed service for which the facts have been reported. */
+export function inherit(own: ServiceDefinition, facts: ServiceFacts | undefined): ServiceDefinition {
+  const { inherits, limits } = own;
+  if (inherits === undefined || facts === undefined) return own;
+  const takes = (option: InheritedOption) => inherits.includes(option);
+  const { maxKept = limits.maxKept, lingerMs = 0, loadWaitMs = 0 } = facts;
+  const definition = {
+    ...own,
+    ...(takes('keep') && { keep: inheritedKeep(own.keep, facts) }),
+    ...(takes('linger') && { linger: lingerMs }),
+    ...(takes('loadWait') && { loadWait: loadWaitMs }),
+    ...(takes('maxKept') && { limits: { ...limits, maxKept } }),
+  };
+  return own.serves === undefined
+    ? { ...definition, kind: impliedKind(definition, facts.events === true) }
+    : definition;
+}
