@@ -162,6 +162,7 @@ def check_params(caplog, hint, value, undeclared):
         (User | int, [ADA], [SHORT]),
         (list[User], ADA, SHORT),
         (dict[str, User], [ADA], [SHORT]),
+        (dict[str, User], ADA, SHORT),
     ],
 )
 def test_fields_beyond_the_return_type(caplog, case):

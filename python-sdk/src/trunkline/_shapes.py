@@ -163,7 +163,10 @@ class Values(Shape):
     def apply(self, value: Any, search: Search) -> object:
         if not self.has_fields:
             return value
-        if not isinstance(value := _plain(value), dict):
+        is_item = type(value) is not dict and any(
+            each.kind in type(value).__mro__[:-1] for each in self._item.members()
+        )
+        if is_item or not isinstance(value := _plain(value), dict):
             return _apply_records([self._item], value, search)
         return {key: self._item.apply(each, search) for key, each in value.items()}
 
