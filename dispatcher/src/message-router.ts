@@ -188,6 +188,7 @@ export class MessageRouter {
         receiveFlow(peer, batch, at);
         return;
       case Type.MARKED:
+        if (peer.linkPacing?.confirm(readU53(batch, at + OFFSET.sequence))) return;
         peer.paced?.confirm(readU53(batch, at + OFFSET.sequence));
         peer.lateAnswers?.confirm(readU53(batch, at + OFFSET.sequence));
         this.credit(peer);
@@ -200,6 +201,9 @@ export class MessageRouter {
         return;
       case Type.IDLE:
         subscriptions.idle(peer, batch, at);
+        return;
+      case Type.SKIP:
+        subscriptions.skip(peer, batch, at);
         return;
       case Type.DETACH:
         subscriptions.detach(peer, batch, at);

@@ -25,6 +25,8 @@ const OPTIONAL = {
     'state',
     'call',
     'noPermanent',
+    'skips',
+    'quiet',
   ],
   Status: ['restart', 'report', 'silent', 'accepts'],
   End: ['hidden'],

@@ -29,7 +29,7 @@ export {
   type SessionContext,
   type SessionEvents,
 } from './sessions/session-types.js';
-export { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP } from './sessions/transit.js';
+export { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP, SKIPPED } from './sessions/transit.js';
 export { LONGEST_TURN, type Resumable, Turns } from './sessions/turns.js';
 export { majorOf, ownVersion, PRODUCT_VERSION, refuseOlderDispatcher, reportedVersion } from './sessions/versions.js';
 export { guardedLog, messageOf, reasonOf, textOf } from './thrown.js';
@@ -72,6 +72,7 @@ export {
   NO_SERVICE,
   RelayCancel,
   RoutesQuery,
+  SkipMode,
   StaleKind,
   StreamUse,
   UpstreamCancel,

@@ -23,6 +23,8 @@ export interface LoopSource<Item> {
   take(message: Item): boolean;
   /** Called when the loop has finished a message. `left` is true if the loop exited while processing the message. */
   done(message: Item, left: boolean): void;
+  /** Called before the loop takes a message that has been waiting. The source may remove messages. */
+  review?(messages: Fifo<Item>): void;
   /** Called when the loop has finished all its messages and waits for the next one. */
   caughtUp?(): void;
   /** Called when a `for await` loop exits. */
@@ -84,6 +86,7 @@ export class MessageIterator<Item = Message> implements AsyncIterableIterator<It
 
   next(): Promise<IteratorResult<Item, undefined>> {
     this.settle(false);
+    if (this.messages.size > 0) this.source.review?.(this.messages);
     return new Promise((resolve, reject) => {
       this.waiters.push({ resolve, reject });
       this.give();

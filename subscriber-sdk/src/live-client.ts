@@ -122,7 +122,7 @@ export class LiveClient extends Events<ClientEvents> implements AsyncDisposable 
       throw new TrunklineError('CLOSED', 'the connection is closed', { cause: connection.closedBy });
     if (clients.has(connection)) throw new TrunklineError('HANDLER_EXISTS', 'the connection already has a client');
     clients.set(connection, this);
-    this.#subscriptions = new SubscriptionTable(this.log, connection.context.timers, (waiting, count) => {
+    this.#subscriptions = new SubscriptionTable(this.log, connection.context, (waiting, count) => {
       if (!this.emit('waiting', waiting)) this.log.warn({ code: waiting.code, subscriptions: count }, waiting.message);
     });
     const subscriptions = this.#subscriptions;

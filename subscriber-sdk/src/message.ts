@@ -15,6 +15,7 @@ export interface CreditSink {
 const CREDIT_SINK = Symbol('creditSink');
 const REFERENCES = Symbol('references');
 const BODY = Symbol('body');
+const SINCE = Symbol('since');
 
 /**
  * Increments the message's reference count. The message keeps its flow-control credit until the matching `release`
@@ -33,6 +34,11 @@ export let charge: (message: Message, sink: CreditSink) => void;
  */
 export let settle: (message: Message) => boolean;
 
+/** Records the time at which a message was current. All messages of a batch have the same. */
+export let stamp: (message: Message, since: number) => void;
+/** Returns the time since a message's stamp in ms, or 0 if it has none. */
+export let ageOf: (message: Message, now: number) => number;
+
 /**
  * A response from a provider, or an application-defined message. The message is a view into the received batch and is
  * decoded lazily. Its size counts against the session's receive window until the handlers have finished (PROTOCOL.md
@@ -45,15 +51,22 @@ export class Message extends DataMessage {
    * returned when the count reaches 0.
    */
   private [REFERENCES]: number;
+  /** Odd ms modulo 2^32, which V8 stores without a heap allocation. 0 without a stamp. */
+  private [SINCE]: number;
 
   /** @internal */
   constructor(sink: CreditSink, batch: Uint8Array, at: number) {
     super(batch, at);
     this[REFERENCES] = 1;
     this[CREDIT_SINK] = sink;
+    this[SINCE] = 0;
   }
 
   static {
+    stamp = (message, since) => {
+      message[SINCE] = since | 1;
+    };
+    ageOf = (message, now) => (message[SINCE] === 0 ? 0 : (now - message[SINCE]) | 0);
     hold = (message) => {
       message[REFERENCES]++;
     };

@@ -8,6 +8,7 @@ import {
   messageOf,
   onAbort,
   type SessionContext,
+  SKIPPED,
   sameBytes,
   Timer,
   TrunklineError,
@@ -443,6 +444,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   }
 
   #gap(reason: string): void {
+    if (reason === SKIPPED) return;
     this.#hasHadGap = true;
     if (reason !== 'source' || this.#phase !== LoadPhase.LOADING || this.#owner.isLatestOnly) this.#lost();
     // The dispatcher repairs a loss at the provider within this subscription, possibly in the same batch as the gap.

@@ -82,6 +82,7 @@ function buildService(input: ServiceInput, defaults: ServiceOptionsInput): Servi
     ...options,
     ...(push && { push, providers: [] }),
     ...(perUser && { perUser }),
+    ...(isFeed(input) && { isFeed: true }),
     ...(serves && { serves }),
     ...(isRelayed && { inherits: inheritedOptions(input, inherited) }),
     ...(serves === 'commands' && { maxWait: maxWait ?? MAX_WAIT }),
@@ -101,6 +102,10 @@ function inheritedOptions(own: ServiceInput, withDefaults: ServiceOptionsInput):
   const given = { keep: own.keep, linger, loadWait, maxKept: limits?.maxKept };
   return (Object.keys(given) as InheritedOption[]).filter((option) => given[option] === undefined);
 }
+
+/** A poll returns a value and keys make a table, but any other source may send events. */
+const isFeed = ({ source, keep }: ServiceInput): boolean =>
+  source !== undefined && source.every === undefined && keep === undefined && keepOfSource(source) === 'last';
 
 function buildRecord(
   { queue, exchange, vhost, params: given }: NonNullable<Out<typeof liveEntry>['record']>,

@@ -23,6 +23,7 @@ import type { Provider } from '../providers/provider.js';
 import type { CreditHold } from './outbox/credit-hold.js';
 import { DeltaSender } from './outbox/delta-sender.js';
 import { LateAnswers } from './outbox/late-answers.js';
+import { LinkPacing } from './outbox/link-pacing.js';
 import { Outbox } from './outbox/outbox.js';
 import type { OutboxPort } from './outbox/outbox-port.js';
 import { PacedPort } from './outbox/paced-port.js';
@@ -108,6 +109,10 @@ export class Peer implements TimerOwner {
   readonly paced: PacedPort | undefined = undefined;
   /** Created when an answer is first buffered or late. */
   lateAnswers: LateAnswers | undefined = undefined;
+  /** Created with the first subscriber that may skip, unless all of the session's responses are paced. */
+  linkPacing: LinkPacing | undefined = undefined;
+  /** Whether the client measures the age of the responses that it may skip. */
+  takesStamps = false;
   private areAnswersFirst = false;
   /** Keeps the current values of a paced session from waiting behind a backlog. Created on first use. */
   private stateOutbox: StateOutbox | undefined = undefined;
@@ -202,6 +207,17 @@ export class Peer implements TimerOwner {
   ensureLateAnswers(): LateAnswers {
     this.lateAnswers ??= new LateAnswers(this, this.currentHold);
     return this.lateAnswers;
+  }
+
+  /** Starts measuring the link for a subscriber that may skip (PROTOCOL.md §49). */
+  watchLink(): void {
+    const { session } = this;
+    if (this.linkPacing !== undefined || this.takesStamps || session.state !== 'open') return;
+    if (!session.peerHas('marks') && !session.peerHas('echo')) return;
+    if (this.port === session) this.linkPacing = new LinkPacing(this, this.currentHold);
+    if (this.isDownstream || session.link.http !== undefined) return;
+    session.sendsTime = true;
+    this.takesStamps = session.peerHas('skip');
   }
 
   ensureDeltas(): DeltaSender {
@@ -394,7 +410,8 @@ export class Peer implements TimerOwner {
 
   private usualOutboxOf(subscriber: Subscriber): Outbox {
     if (this.lateAnswers?.outbox?.has(subscriber)) return this.lateAnswers.outbox;
-    if (this.paced === undefined || subscriber.overflow !== 'latest') return this.outbox;
+    if (this.paced === undefined || subscriber.overflow !== 'latest')
+      return this.linkPacing?.outboxOf(subscriber) ?? this.outbox;
     this.stateOutbox ??= new StateOutbox(this.paced, this.core, this.currentHold);
     return this.stateOutbox;
   }
@@ -404,6 +421,7 @@ export class Peer implements TimerOwner {
     yield this.outbox;
     if (this.lateAnswers?.outbox !== undefined) yield this.lateAnswers.outbox;
     if (this.stateOutbox !== undefined) yield this.stateOutbox;
+    if (this.linkPacing?.outbox !== undefined) yield this.linkPacing.outbox;
     for (const [, { outbox }] of this.slow?.entries() ?? []) yield outbox;
   }
 
@@ -417,7 +435,8 @@ export class Peer implements TimerOwner {
   /** Bytes buffered in all outboxes of the session. */
   get waitingBytes(): number {
     const answers = this.lateAnswers?.outbox?.bytes ?? 0;
-    return this.outbox.bytes + answers + (this.stateOutbox?.bytes ?? 0) + (this.slow?.bytes ?? 0);
+    const states = (this.stateOutbox?.bytes ?? 0) + (this.linkPacing?.outbox?.bytes ?? 0);
+    return this.outbox.bytes + answers + states + (this.slow?.bytes ?? 0);
   }
 
   /** Time at which the session's current backlog started, in ms. Undefined if there is no backlog. */
@@ -445,16 +464,17 @@ export class Peer implements TimerOwner {
 
   /** Whether the session has buffered messages or unfinished snapshots. Snapshots do not count in `waitingBytes`. */
   get waiting(): boolean {
-    if (this.lateAnswers?.outbox?.waiting) return true;
+    if (this.lateAnswers?.outbox?.waiting || this.linkPacing?.outbox?.waiting) return true;
     return this.outbox.waiting || this.stateOutbox?.waiting === true || this.slow?.waiting === true;
   }
 
   /**
-   * Sends buffered messages after new flow-control credit arrives. Throttled subscribers go first, because they use
-   * only a little of the credit.
+   * Sends buffered messages after new flow-control credit arrives. Throttled and paced subscribers go first, because
+   * they use only a little of the credit.
    */
   drain(): void {
     this.slow?.drain();
+    this.linkPacing?.outbox?.drain();
     const { lateAnswers, session } = this;
     const { credit } = session;
     if (this.areAnswersFirst) lateAnswers?.drain();
@@ -592,6 +612,7 @@ export class Peer implements TimerOwner {
     this.outbox.close();
     this.stateOutbox?.close();
     this.lateAnswers?.close();
+    this.linkPacing?.close();
     this.paced?.stop();
     this.deltas?.forgetAll();
     if (this.busyTimer !== undefined) this.core.context.timers.stop(this.busyTimer);

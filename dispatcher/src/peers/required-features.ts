@@ -62,6 +62,7 @@ export const REQUIREMENTS: readonly Requirement[] = [
   row(Type.DETACH, 'DETACH', always, 'detach'),
   row(Type.SYNC, 'SYNC for a request', hasLine, 'callers'),
   row(Type.IDLE, 'IDLE', always, 'idle'),
+  row(Type.SKIP, 'SKIP', always, 'skip'),
   row(Type.ROUTES, 'ROUTES', always, 'relay'),
   row(Type.RENEW, 'RENEW', always, 'renew'),
   row(Type.OFFER, 'the field declared', field(payload.offer, 'declared'), 'declared'),

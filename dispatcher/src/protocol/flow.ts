@@ -4,6 +4,7 @@ import { SnapshotEntry } from '../peers/outbox/snapshot-queue.js';
 import type { Peer } from '../peers/peer.js';
 import type { Lane } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
+import { inheritSkipping, reviewSkipping } from '../streams/delivery/skipping.js';
 import { epochFor } from '../streams/delivery/snapshot.js';
 import { StreamSnapshot } from '../streams/delivery/stream-snapshot.js';
 import { memberClass } from '../streams/delivery/tracked-lane.js';
@@ -38,6 +39,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   const { counter } = dedicated;
   counter?.start(stream.sequence, lane.delaysResponses);
   if (counter !== undefined) counter.rowsSince = member.counter?.rowsSince ?? 0;
+  inheritSkipping(dedicated, member, request);
   member.removeRequest(request);
   stream.join(dedicated);
   peer.requests.set(request, dedicated);
@@ -65,10 +67,12 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
     // original one.
     if (count === 0 && buffer[start + OFFSET.type] === Type.ACCEPTED) continue;
     const copy = copyForLane(buffer.subarray(start, end), lane);
+    if (entry.skipped > 0) dedicated.reportSkipped(entry.skipped);
     if (count === 0) dedicated.sendControl(copy);
     else if (hold === undefined) dedicated.sendDirect(copy, 0, copy.length, count);
     else dedicated.queueHeld(copy, count, hold);
   }
+  reviewSkipping(dedicated);
   peer.outboxOf(member).requestLeft(member);
   peer.slow?.requestLeft(member, request);
 }

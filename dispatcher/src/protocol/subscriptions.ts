@@ -5,6 +5,7 @@ import {
   readU32,
   readU53,
   type Session,
+  SkipMode,
   StreamUse,
   sameBytes,
   TrunklineError,
@@ -25,6 +26,7 @@ import { replayOutcome } from '../streams/commands/replay.js';
 import { groupOf, type Lane, type LaneOptions } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
 import { noteMirror } from '../streams/delivery/new-keys.js';
+import { noteTableRequest, permitSkips } from '../streams/delivery/skipping.js';
 import { startOf } from '../streams/delivery/snapshot.js';
 import { memberClass } from '../streams/delivery/tracked-lane.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
@@ -190,6 +192,12 @@ export class Subscriptions {
     else noteWaiting(member, waiting);
   }
 
+  /** Handles SKIP from a relay or cluster node, which reports whether any of its subscribers needs every response. */
+  skip(peer: Peer, batch: Uint8Array, at: number): void {
+    const member = peer.requests.get(readU32(batch, at + OFFSET.line));
+    if (member instanceof StreamMember) permitSkips(member, readU53(batch, at + OFFSET.sequence) === SkipMode.REPORTED);
+  }
+
   private subscribe(incoming: IncomingRequest): void {
     const { peer, code, fields, admission, attempt } = incoming;
     const { request, start } = fields;
@@ -299,6 +307,7 @@ export class Subscriptions {
     noteCall(peer, fields);
     reviewWaiting(stream, fields.call ? 'call' : 'subscriber');
     noteMirror(member, fields);
+    noteTableRequest(member, fields);
     return member;
   }
 

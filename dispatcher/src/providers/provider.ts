@@ -12,7 +12,7 @@ const MAX_FIGURE_TEXT = 256;
 /** Sends upstream subscriptions to another dispatcher, using the subscriber protocol. */
 export interface RelayPort {
   /** Whether the responses arrive late, because the link is too slow for them. */
-  readonly isLate: boolean;
+  isLate(upstream: Upstream): boolean;
   /** Subscribes to the stream, unless a request is already active. */
   request(upstream: Upstream): void;
   /** Answers a probe locally while the link works, because the upstream dispatcher reports stale streams itself. */
@@ -26,6 +26,8 @@ export interface RelayPort {
   retract(upstream: Upstream): boolean;
   /** Reports to the upstream dispatcher whether the stream is open without subscribers. */
   sendIdle(upstream: Upstream, isIdle: boolean): void;
+  /** Called when a subscriber needs every response or, without `needsAll`, when one may have ceased to. */
+  reviewSkips(upstream: Upstream, needsAll: boolean): void;
   /** Notifies the upstream dispatcher that the stream's call has outlasted a caller. */
   sendDetach(upstream: Upstream): void;
   /** Fetches the upstream dispatcher's snapshot again, because the stream's retained state is outdated. */

@@ -48,7 +48,8 @@ export function diffTables(
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
   const isChanged = (name: keyof ServiceDefinition) => !sameValue(a[name], b[name]) || changesOrigin(a, b, name);
-  return [...names].filter((name) => name !== 'kind' && name !== 'inherits' && isChanged(name));
+  const changed = [...names].filter((name) => name !== 'kind' && name !== 'inherits' && isChanged(name));
+  return [...new Set(changed.map((name) => (name === 'isFeed' ? 'keep' : name)))];
 }
 
 /** Whether a relayed service starts or stops inheriting an option, which is a change even if the value here is equal. */

@@ -33,6 +33,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly perUser?: true;
   /** Set if the service has a relay. Lists the options that it takes from the upstream dispatcher. */
   readonly inherits?: readonly InheritedOption[];
+  /** Set if a feed or a running command has `keep` only by default, so that its responses may be events. */
+  readonly isFeed?: true;
   /** What the providers are declared to send. */
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */

@@ -1,4 +1,5 @@
 import { LoadPhase } from '@trunkline/proto/internal';
+import { reviewStreamSkipping } from './delivery/skipping.js';
 import { type Adoption, adoptionOf } from './fate.js';
 import { leavePush } from './pushed.js';
 import { reportEvictedKeys } from './retained/outdated-keys.js';
@@ -65,6 +66,7 @@ export function adoptService(
   if (stream.hasLiveUpstream) watchSource(stream);
   updateStatus(stream, SOURCE_CHANGED);
   watchOutage(stream);
+  reviewStreamSkipping(stream);
   // Without `serves`, nothing would end a run that has no callers.
   if (stream.linger?.isUnused && !stream.linger.active) stream.onTimer();
 }

@@ -53,6 +53,7 @@ export const FEATURES = [
   'users',
   'declared',
   'push',
+  'skip',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

@@ -27,6 +27,7 @@ interface DeferredBatch {
   readonly batch: Uint8Array;
   /** 0-based index of this batch within the session. */
   readonly number: number;
+  readonly arrivedAt: number;
   next: DeferredBatch | undefined;
 }
 
@@ -40,6 +41,8 @@ export class Incoming implements Resumable {
   messages = 0;
   /** 0-based index of the current batch within the session (PROTOCOL.md M-26). */
   number = 0;
+  /** Time at which the current batch arrived. */
+  arrivedAt = 0;
   /**
    * Whether the peer's BYE has arrived and is waiting to be processed. If so, all earlier messages have arrived too.
    */
@@ -106,12 +109,13 @@ export class Incoming implements Resumable {
   take(batch: Uint8Array, now: number): void {
     const number = this.received++;
     if (this.batch !== undefined) {
-      this.wait({ batch, number, next: undefined }, now);
+      this.wait({ batch, number, arrivedAt: now, next: undefined }, now);
       return;
     }
     this.batch = batch;
     this.at = 0;
     this.number = number;
+    this.arrivedAt = now;
     if (this.dispatch(now, now + LONGEST_TURN)) this.context.turns.add(this);
   }
 
@@ -183,6 +187,7 @@ export class Incoming implements Resumable {
     this.at = 0;
     if (entry === undefined) return;
     this.number = entry.number;
+    this.arrivedAt = entry.arrivedAt;
     this.waitingBytes -= entry.batch.length + ENTRY_BYTES;
     this.first = entry.next;
     if (this.first === undefined) this.last = undefined;

@@ -6,6 +6,7 @@ import type { Flushable } from './flusher.js';
 import { CREDIT_STEP } from './grants.js';
 import { Outgoing } from './outgoing.js';
 import type { SessionContext, SessionState } from './session-types.js';
+import { STAMP_INTERVAL } from './transit.js';
 
 /** Number of buffered bytes that triggers an immediate flush. */
 const MAX_WAITING = 256 * 1024;
@@ -206,6 +207,14 @@ export abstract class SendingEnd implements Flushable {
     if (!this.sendsTime || this.context.clock.now() - this.timeSentAt < TIME_INTERVAL) return;
     const message = singleMessage({ type: Type.CREDIT, generation: this.timestamp() });
     this.outgoing.append(message, 0, message.length);
+  }
+
+  /**
+   * Queues the time unless it has been sent recently, so that the peer knows the age of the responses that follow.
+   * @internal
+   */
+  stamp(now: number): void {
+    if (now - this.timeSentAt >= STAMP_INTERVAL) this.send({ type: Type.CREDIT, generation: this.timestamp() });
   }
 
   private timestamp(): number {

@@ -28,7 +28,7 @@ import { Incoming } from './incoming.js';
 import { Liveness } from './liveness.js';
 import { SendingEnd } from './sending-end.js';
 import type { FaultCounters, Identity, SessionContext, SessionEvents, SessionState } from './session-types.js';
-import { Transit } from './transit.js';
+import { STAMP_INTERVAL, Transit } from './transit.js';
 import { reportedVersion } from './versions.js';
 
 /** Allowed state transitions of a session (PROTOCOL.md §5). An accepted session opens immediately. */
@@ -341,6 +341,23 @@ export class Session extends SendingEnd implements TimerOwner {
    */
   get isLate(): boolean {
     return this.transit?.isLate === true;
+  }
+
+  /**
+   * The time at which the batch that is being processed arrived.
+   * @internal
+   */
+  get arrivedAt(): number {
+    return this.incoming.arrivedAt;
+  }
+
+  /**
+   * The latest time at which the peer can have sent the responses that are being processed, if they may be skipped.
+   * @internal
+   */
+  get sentAt(): number {
+    const { transit, arrivedAt } = this;
+    return transit === undefined ? arrivedAt : Math.min(arrivedAt, transit.stampedAt + STAMP_INTERVAL);
   }
 
   /** @internal */

@@ -13,6 +13,14 @@ export const BEHIND_LATE = 1;
 /** @internal */
 export const BEHIND_ROUND = 2;
 
+/**
+ * The reason of a gap whose responses were replaced by newer ones, so that the state is still complete.
+ * @internal
+ */
+export const SKIPPED = 'skipped';
+/** A response that may be skipped follows a timestamp within this many ms (PROTOCOL.md §49). */
+export const STAMP_INTERVAL = 1000;
+
 /** The fraction by which the dispatcher's clock may run slower than the client's. */
 const DRIFT = 0.01;
 
@@ -40,6 +48,11 @@ export class Transit {
     this.sentAt = sentAt;
     this.arrivedAt = now;
     this.isLate = this.delay > (this.isLate ? CAUGHT_UP : BEHIND);
+  }
+
+  /** The local time at which the last timestamp would have arrived without a delay. */
+  get stampedAt(): number {
+    return this.arrivedAt - this.delay;
   }
 
   /** Returns whether to send a MARK. A clock that has jumped or stopped looks like a delay, except in a round trip. */

@@ -80,6 +80,15 @@ export const StreamUse = {
   NOBODY_WAITS: 4,
 } as const;
 
+/** The `sequence` of a SKIP, which says whether responses are skipped for a late reader (§49). */
+export const SkipMode = {
+  NEVER: 0,
+  /** With a gap. From a relay or node: its link may skip. */
+  REPORTED: 1,
+  /** Without a gap. */
+  QUIET: 2,
+} as const;
+
 /** The `sequence` of an AGAIN that asks a client to find another dispatcher (§23.3, §23.4). */
 export const LeaveCause = {
   CUT_OFF: 0,

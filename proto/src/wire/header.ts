@@ -82,6 +82,7 @@ export const Type = {
   BEHIND: 63,
   PUSH: 64,
   PUSHED: 65,
+  SKIP: 66,
 } as const;
 /**
  * What a LOAD message reports in its `sequence` field (PROTOCOL.md §31).

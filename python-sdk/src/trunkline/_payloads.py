@@ -133,6 +133,8 @@ class Accepted(Payload):
     state: bool = False
     call: bool = False
     no_permanent: bool = False
+    skips: bool = False
+    quiet: bool = False
 
 
 @dataclass

@@ -14,12 +14,13 @@ from ._errors import MAX_U32, TrunklineError, log, timed_out, warn_once
 from ._flow import Backlog, FlowControl
 from ._listeners import Listeners
 from ._owner import Owner
-from ._session import Session, decode
+from ._session import TIMED_TYPES, Session, decode
 from ._threads import post
-from ._wire import HEADER_BYTES, Frame, Route, Run, Type
+from ._transit import Transit
+from ._wire import BEHIND_LATE, HEADER_BYTES, Frame, Route, Run, Type
 
 _LINE_TYPES = frozenset(
-    [Type.GAP, Type.END, Type.STATUS, Type.POSITION, Type.SETTLED, Type.RECALL, Type.TIMESTAMP, Type.LOAD]
+    [Type.GAP, Type.END, Type.STATUS, Type.POSITION, Type.SETTLED, Type.RECALL, Type.TIMESTAMP, Type.LOAD, Type.SKIP]
 )
 # Longest time for which a loop that never waits keeps the event loop from heartbeats and input, in seconds.
 LONGEST_TURN = 0.01
@@ -50,6 +51,9 @@ class Line:
     joining: "Reader | None" = None
     # Number of live responses on the line, or 0 if they are not counted (M-112).
     count: int = 0
+    # Whether the dispatcher has reported the responses as late, and the seconds for which they have waited there.
+    is_behind: bool = False
+    waited: float = 0
 
 
 class Reader(ABC):
@@ -101,6 +105,9 @@ class Reader(ABC):
     @abstractmethod
     def discard(self) -> None:
         """Drops the buffered messages."""
+
+    def on_delay(self) -> None:  # noqa: B027
+        """Called when the responses may have begun or ceased to arrive late."""
 
     def on_refused(self, error: TrunklineError) -> None:
         self.finish(error)
@@ -205,6 +212,7 @@ class RequestTable:
         self._lines: dict[int, Line] = {}
         self._last_id = 0
         self.flow = FlowControl()
+        self.transit = Transit()
         self.is_closed = False
 
     @property
@@ -250,6 +258,7 @@ class RequestTable:
 
     def on_open(self, session: Session) -> None:
         self.session = self.flow.session = session
+        self.transit = Transit()
         for reader in list(self._readers.values()):
             self._send(reader)
 
@@ -295,12 +304,33 @@ class RequestTable:
             case Type.DETACH:
                 # Each caller has its own request, so there is no sharing to stop (M-183).
                 pass
+            case Type.BEHIND:
+                if (line := self._lines.get(frame.route.line)) is not None:
+                    line.is_behind = frame.route.sequence & BEHIND_LATE != 0
+                    line.waited = frame.route.generation / 1000
+                    for reader in list(line.readers):
+                        reader.on_delay()
+            case kind if kind in TIMED_TYPES or kind == Type.MARKED:
+                self._measure_transit(frame)
             case kind if kind in _LINE_TYPES:
                 if (line := self._lines.get(frame.route.line)) is not None:
                     self._on_line_frame(line, frame)
             case _:
                 # The SDK drops application-defined messages, but they use credit (M-14).
                 self.flow.grant()
+
+    def _measure_transit(self, frame: Frame) -> None:
+        transit, now = self.transit, time.monotonic()
+        was_late = transit.is_late
+        if frame.type == Type.MARKED:
+            transit.end_probe(now)
+        else:
+            transit.arrived(frame.route.generation, now)
+            if self.session is not None and transit.start_probe(now):
+                self.session.send(Type.MARK)
+        if transit.is_late != was_late:
+            for reader in list(self._readers.values()):
+                reader.on_delay()
 
     def on_again(self, request: int) -> None:
         """Repeats a consumer's request after the node that stores its queue was lost (M-136)."""
@@ -327,6 +357,7 @@ class RequestTable:
             self.flow.on_accepted(reader.backlog)
             reader.on_accepted(route, accepted)
             reader.changed.set()
+        reader.on_delay()
 
     def _on_refused(self, refused: payloads.Refused) -> None:
         code, position = refused.code or "REFUSED", refused.position or None

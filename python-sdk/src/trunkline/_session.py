@@ -30,6 +30,8 @@ LARGE_BATCH = 1024 * 1024
 LIVENESS_FACTOR = 3
 # Bytes per second that are assumed while an announced large batch arrives.
 SLOWEST_TRANSFER = 256_000
+# The messages whose `generation` can be the dispatcher's time, in which case the host receives them too.
+TIMED_TYPES = frozenset([Type.HEARTBEAT, Type.CREDIT, Type.MARK])
 
 
 def decode(kind: type[P], frame: Frame) -> P | None:
@@ -208,6 +210,8 @@ class Session:
         return self.peer.heartbeat_ms > 0 and refuse_older_dispatcher(self.address, self.peer.version) is not None
 
     def _handle(self, item: Frame | Run) -> None:
+        if isinstance(item, Frame) and item.type in TIMED_TYPES and item.route.generation:
+            self._host.on_message(item)
         if isinstance(item, Run) or item.type == Type.PUBLISH or item.type >= FIRST_APPLICATION_TYPE:
             self.arrived += item.size
             self._host.on_message(item)

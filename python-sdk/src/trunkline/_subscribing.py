@@ -5,7 +5,7 @@ import contextlib
 import dataclasses
 import weakref
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from time import monotonic
 from typing import Literal, Self, TypedDict
 
@@ -33,13 +33,12 @@ from ._params import encode_params
 from ._position import Position
 from ._requests import Loop, Reader, RequestTable
 from ._session import Session, decode
+from ._skipping import LATE, SKIPPED, Chunk, Skipper
 from ._trace import trace_fields, with_trace
-from ._wire import HEADER_BYTES, Frame, Route, Run, Type
+from ._wire import HEADER_BYTES, Frame, Route, Run, SkipMode, Type
 
 # Events use no credit, so a longer series without a message between is merged into one gap and the latest status.
 MAX_UNREAD_EVENTS = 1024
-# Size of the messages that move to the application at a time.
-HANDOVER_BYTES = 64 * 1024
 # Maximum length of an execution key, in UTF-16 code units.
 MAX_EXECUTION = 256
 HISTORY_LOST = Gap(reason="history lost")
@@ -108,7 +107,10 @@ class Stream(Reader):
         self.status = Status("waiting")
         # The events that the application takes next. The blocking API takes them from another thread.
         self.ready: deque[Event] = deque()
-        self._buffer: deque[tuple[Sequence[Event], int]] = deque()
+        self._buffer: deque[Chunk] = deque()
+        self.skipper = Skipper(self._buffer, self.ready)
+        # While the responses arrive late, the stream's own status.
+        self._hidden: Status | None = None
         self._trailing_events = 0
         # Earlier epochs, each with the event that follows its last message, or `None` if that was discarded.
         self._past_epochs: list[tuple[bytes, Event | None]] = []
@@ -129,6 +131,10 @@ class Stream(Reader):
         """Waits until `ready` has an event, and returns false at the end of the stream. Cancelling loses nothing."""
         if self.begin_read():
             self._reopen()
+        if self.skipper.has_late_arrivals:
+            await self.skipper.gather()
+        if not self.ready and not self._buffer:
+            self.skipper.set_late(False)
         if deadline is not None and not self.ready and not self._buffer:
             try:
                 async with asyncio.timeout(deadline - monotonic()):
@@ -141,13 +147,11 @@ class Stream(Reader):
             if self.is_ended:
                 return False
             await self.wait_for_change()
+            if self.skipper.has_late_arrivals:
+                await self.skipper.gather()
         if not self.ready:
             self._past_epochs = self._unread_epochs()
-            total = 0
-            while self._buffer and total < HANDOVER_BYTES:
-                events, size = self._buffer.popleft()
-                self.ready.extend(events)
-                total += size
+            total = self.skipper.hand_over(self.backlog.is_throttled)
             self._trailing_events = min(self._trailing_events, len(self._buffer))
             self.table.flow.release(self.backlog, total)
         return True
@@ -161,13 +165,15 @@ class Stream(Reader):
         if not self._past_epochs:
             return []
         # The blocking API calls this method from another thread, so it iterates over copies.
-        unread = {id(events[0]) for events, _ in self._buffer.copy()}.union(map(id, self.ready.copy()))
+        unread = {id(chunk.events[0]) for chunk in self._buffer.copy()}.union(map(id, self.ready.copy()))
         return [(epoch, end) for epoch, end in self._past_epochs if end is None or id(end) in unread]
 
     def discard(self) -> None:
         self._past_epochs = [(epoch, None) for epoch, _ in self._unread_epochs()]
         self.ready.clear()
         self._buffer.clear()
+        self.skipper.stop()
+        self.skipper.is_late = False
 
     def finish(self, failure: TrunklineError | None, *, cancel: bool = False) -> None:
         if not self.is_ended:
@@ -199,30 +205,52 @@ class Stream(Reader):
         self.is_scoped = True
         self.id, self.backlog = 0, Backlog(self.code)
         # The credit of these messages has been returned.
-        self._buffer = deque((events, 0) for events, _ in self._buffer)
+        for chunk in self._buffer:
+            chunk.size = 0
+        self._hidden = None
         self.table.add(self)
 
     def skip(self, event: Event) -> None:
         """Logs a gap that an application does not see because it iterates over messages only."""
-        if isinstance(event, Gap):
+        if isinstance(event, Gap) and event.reason == SKIPPED:
+            log.warning("service %d: the reader is late, and skips to the newest messages", self.code)
+        elif isinstance(event, Gap):
             log.warning("service %d: lost %s messages (%s)", self.code, event.count or "some", event.reason)
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
         if isinstance(event, Gap):
             self._loss = self._loss or event.reason
         if self._trailing_events >= MAX_UNREAD_EVENTS:
-            unread = [self._buffer.pop()[0][0] for _ in range(self._trailing_events)]
+            unread = [self._buffer.pop().events[0] for _ in range(self._trailing_events)]
             latest = {type(each): each for each in reversed(unread)}
             merged = [Gap(reason=each.reason) if isinstance(each, Gap) else each for each in latest.values()]
-            self._buffer.extend(([each], 0) for each in merged)
+            self._buffer.extend(Chunk([each]) for each in merged)
             self._trailing_events = len(merged)
-        self._buffer.append(([event], 0))
+        self._buffer.append(Chunk([event]))
         self._trailing_events += 1
         self.changed.set()
 
     def _set_status(self, state: State, reason: str) -> None:
         self.status = Status(state, reason)
+        if self._hidden is not None:
+            self._hidden = self.status
+            if state == "live":
+                self.status = LATE
         self._emit(self.status)
+
+    def on_delay(self) -> None:
+        line, hidden = self.line, self._hidden
+        is_behind = line is not None and (line.is_behind or (self.skipper.is_enabled and self.table.transit.is_late))
+        if self.is_ended or is_behind == (hidden is not None):
+            return
+        own = hidden or self.status
+        self._hidden = own if is_behind else None
+        if own.state == "live":
+            self._set_status("live", "")
+
+    def _set_skip_mode(self, mode: int) -> None:
+        self.skipper.is_enabled = mode != SkipMode.NEVER
+        self.skipper.is_quiet = mode == SkipMode.QUIET
 
     def _report_due_gap(self) -> None:
         if self.position.is_gap_due:
@@ -237,6 +265,7 @@ class Stream(Reader):
         self._snapshot_count = 0
         self._is_answer |= accepted.answer
         self._is_partial |= accepted.partial
+        self._set_skip_mode(SkipMode.QUIET if accepted.quiet else int(accepted.skips))
         self._set_status("stale" if accepted.status == "stale" else "live", accepted.reason)
         if previous not in (b"", accepted.epoch):
             self._past_epochs = [*self._unread_epochs(), (previous, self.status)]
@@ -273,7 +302,12 @@ class Stream(Reader):
     def _deliver(self, messages: list[Message], run: Run) -> None:
         self._report_due_gap()
         if messages:
-            self._buffer.append((messages, run.size))
+            chunk = Chunk(messages, run.size)
+            if self.skipper.is_enabled and self.line is not None:
+                now = monotonic()
+                chunk.since = now if run.flags & SNAPSHOT else self.table.transit.sent_at(now) - self.line.waited
+                self.skipper.arrived(chunk, now)
+            self._buffer.append(chunk)
             self._trailing_events = 0
             self.table.flow.hold(self.backlog, run.size)
             self.changed.set()
@@ -287,6 +321,9 @@ class Stream(Reader):
             self._on_gap(gap)
         elif frame.type == Type.POSITION and self.line is not None and self.line.joining is not self:
             self.position.move_to(frame.route.sequence)
+        elif frame.type == Type.SKIP:
+            self._set_skip_mode(frame.route.sequence)
+            self.on_delay()
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):
             self._on_end(end)
 
@@ -314,6 +351,7 @@ class Stream(Reader):
         if self.line is not None:
             self.position.count = self.line.count
         self._report_due_gap()
+        self._hidden = None
         self._set_status("disconnected", reason)
 
 
@@ -414,7 +452,8 @@ class SubscriptionInfo:
         """The latest status, which can be ahead of the messages that have been read."""
         if self._stream.table.owner.is_gone and not self._stream.is_ended:
             return Status("ended", GONE)
-        return self._stream.status
+        status = self._stream.status
+        return LATE if status.state == "live" and self._stream.skipper.is_late else status
 
     @property
     def epoch(self) -> bytes:

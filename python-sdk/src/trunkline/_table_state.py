@@ -24,6 +24,7 @@ from ._params import encode_params
 from ._requests import RequestTable
 from ._same_value import is_same_value
 from ._session import decode as decode_payload
+from ._skipping import SKIPPED
 from ._subscribing import Stream, SubscribeOptions
 from ._wire import Frame, LoadPhase, Route, Run, Type
 
@@ -211,6 +212,8 @@ class TableState:
 
     def on_event(self, event: Status | Gap | SnapshotEnd) -> None:
         if isinstance(event, Gap):
+            if event.reason == SKIPPED:
+                return
             self._has_had_gap = True
             # The dispatcher repairs a loss at the provider within this subscription.
             if event.reason != "source" or self._phase != LoadPhase.LOADING:

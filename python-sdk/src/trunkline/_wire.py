@@ -23,7 +23,17 @@ class Type(IntEnum):
     DELTA, MARK = range(23, 25)
     ACCEPTED, REFUSED, END, STATUS, GAP, OFFER, WITHDRAW, NOTICE, POSITION, ROUTES, SHARE, SYNC, IDLE = range(32, 45)
     PUBLISH, PUBLISHED, ACK, NACK, EXTEND, SETTLED, RECALL, FLOW, AGAIN, TIMESTAMP, RENEW, EXPIRY = range(48, 60)
-    LOAD, DETACH, MARKED, BEHIND, PUSH, PUSHED = range(60, 66)
+    LOAD, DETACH, MARKED, BEHIND, PUSH, PUSHED, SKIP = range(60, 67)
+
+
+# The bit in the `sequence` of a BEHIND message that says that the responses are late (M-203).
+BEHIND_LATE = 1
+
+
+class SkipMode(IntEnum):
+    """Whether a late reader skips responses, and reports a gap (PROTOCOL.md §49)."""
+
+    NEVER, REPORTED, QUIET = range(3)
 
 
 class LoadPhase(IntEnum):

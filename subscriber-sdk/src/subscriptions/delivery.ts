@@ -1,6 +1,7 @@
 import { Fifo, isThenable, Timer, type Timers, type TrunklineError } from '@trunkline/proto/internal';
 import { type LoopSource, MessageIterator } from '../iterator.js';
-import { hold, Message, release } from '../message.js';
+import { hold, Message, release, stamp } from '../message.js';
+import type { Backlog, Item } from './backlog.js';
 
 /**
  * Handles one message of a subscription. If the handler returns a promise, the next message waits for it unless
@@ -22,7 +23,7 @@ const LOOP_PATIENCE = 2000;
  */
 export abstract class Delivery implements LoopSource<Message> {
   /** Buffered messages and events. Created on first use. */
-  private queue: Fifo<Message | (() => void)> | undefined = undefined;
+  private queue: Fifo<Item> | undefined = undefined;
   private iterators: readonly MessageIterator[] = NONE;
   /**
    * Whether the next message must wait, because a handler is running or, in ordered mode, its promise is still pending.
@@ -34,6 +35,8 @@ export abstract class Delivery implements LoopSource<Message> {
   private end: { readonly error: TrunklineError | undefined } | undefined = undefined;
   /** Runs while events wait for a loop. Created on first use. */
   private patience: Timer | undefined = undefined;
+  /** Set while a reader that is late skips messages. */
+  protected backlog: Backlog | undefined = undefined;
 
   constructor(
     private readonly handler: MessageHandler | undefined,
@@ -63,6 +66,11 @@ export abstract class Delivery implements LoopSource<Message> {
     return this.handler !== undefined || this.iterators.length > 0 || (this.hadListener && this.hasListeners());
   }
 
+  /** Whether the application has been told about the end. */
+  protected get isOver(): boolean {
+    return this.end !== undefined;
+  }
+
   private get waits(): boolean {
     return this.queue !== undefined && this.queue.size > 0;
   }
@@ -76,7 +84,7 @@ export abstract class Delivery implements LoopSource<Message> {
     return undefined;
   }
 
-  private push(item: Message | (() => void)): void {
+  private push(item: Item): void {
     this.queue ??= new Fifo();
     this.queue.push(item);
   }
@@ -84,7 +92,9 @@ export abstract class Delivery implements LoopSource<Message> {
   /** @param sequence The message's sequence number, which the caller has already decoded. */
   protected deliver(message: Message, sequence: number): void {
     if (this.stopped) return;
-    if (this.busy || this.waits || !this.hasConsumer) {
+    const { backlog } = this;
+    if (backlog !== undefined) stamp(message, backlog.since);
+    if (this.busy || this.waits || !this.hasConsumer || backlog?.gathering !== undefined) {
       hold(message);
       this.push(message);
       return;
@@ -95,10 +105,12 @@ export abstract class Delivery implements LoopSource<Message> {
 
   /**
    * Runs the `event` callback once the buffered messages have been delivered, or immediately if no message is waiting.
+   * @param isPassable Whether later messages may replace those before the event, because it says nothing about them.
    */
-  event(event: () => void): void {
+  event(event: () => void, isPassable = false): void {
     if (this.immediate) event();
     else {
+      if (this.backlog !== undefined && !isPassable) this.backlog.barrier = event;
       this.push(event);
       if (this.hasLoopBehind) this.waitForLoops();
     }
@@ -185,21 +197,26 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   /** @param overtakes Whether events are emitted even if a loop has not finished the messages before them. */
-  private drain(overtakes = false): void {
+  drain(overtakes = false): void {
+    if (this.backlog?.gathering !== undefined) return;
     while (!this.busy && this.waits && this.hasConsumer) {
-      if (!overtakes && !(this.queue!.peek() instanceof Message) && this.hasLoopBehind) {
+      const isMessage = this.queue!.peek() instanceof Message;
+      if (!overtakes && !isMessage && this.hasLoopBehind) {
         this.waitForLoops();
         return;
       }
-      const item = this.queue!.shift()!;
+      // A loop that is behind reviews the message when it asks for it.
+      if (isMessage && this.backlog !== undefined && !this.hasLoopBehind) this.review(this.queue!);
+      const item = this.queue!.shift();
       if (item instanceof Message) {
         this.call(item, item.sequence);
         release(item);
       } else {
-        item();
+        item?.();
       }
     }
     this.stopWaiting();
+    if (this.backlog?.isLate && !this.busy && !this.hasLoopBehind) this.backlog.setLate(false);
     if (!this.busy && this.waits) this.emitEvents();
   }
 
@@ -220,6 +237,10 @@ export abstract class Delivery implements LoopSource<Message> {
 
   get acknowledges(): boolean {
     return false;
+  }
+
+  review(buffer: Fifo<Item>): void {
+    this.backlog?.review(buffer, this.queue, this.iterators.length < 2);
   }
 
   take(message: Message): boolean {
@@ -263,7 +284,7 @@ export abstract class Delivery implements LoopSource<Message> {
       this.end = { error };
       this.finish();
       event();
-    });
+    }, true);
   }
 
   private finish(): void {
@@ -277,6 +298,7 @@ export abstract class Delivery implements LoopSource<Message> {
   stop(error: TrunklineError | undefined): void {
     if (this.stopped) return;
     this.stopped = true;
+    this.backlog?.stop();
     this.stopWaiting();
     for (const item of this.queue?.take() ?? []) if (item instanceof Message) release(item);
     for (const iterator of this.iterators) for (const message of iterator.drop()) release(message);

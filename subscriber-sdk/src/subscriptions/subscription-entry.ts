@@ -62,6 +62,8 @@ export class Line {
   count = 0;
   /** Whether the dispatcher has reported that the responses arrive late (PROTOCOL.md §36). */
   isBehind = false;
+  /** Time for which the arriving responses have waited at the dispatcher, in ms. */
+  waited = 0;
   /** How far the current snapshot may advance the position of a subscription that awaits delayed responses. */
   snapshotLimit = 0;
   only: SubscriptionEntry | undefined = undefined;

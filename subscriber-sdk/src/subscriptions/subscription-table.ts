@@ -13,6 +13,8 @@ import {
   readU32,
   readU53,
   type Session,
+  type SessionContext,
+  SkipMode,
   Timer,
   type Timers,
   TrunklineError,
@@ -58,10 +60,14 @@ export class SubscriptionTable implements EntryOwner {
 
   constructor(
     readonly log: Log,
-    readonly timers: Timers,
+    private readonly context: SessionContext,
     /** Callback for pending subscriptions that have no `waiting` listener of their own. */
     private readonly onWaiting: (waiting: WaitingEvent, subscriptions: number) => void,
   ) {}
+
+  get timers(): Timers {
+    return this.context.timers;
+  }
 
   get size(): number {
     return this.entries.size;
@@ -287,13 +293,18 @@ export class SubscriptionTable implements EntryOwner {
         const flags = readU53(batch, at + OFFSET.sequence);
         const isBehind = (flags & BEHIND_LATE) !== 0;
         const line = this.lines.get(readU32(batch, at + OFFSET.line));
-        if (line !== undefined) line.isBehind = isBehind;
+        if (line === undefined) return true;
+        line.isBehind = isBehind;
+        line.waited = readU32(batch, at + OFFSET.generation);
         this.each(batch, at, ({ input }) => {
           input.round?.((flags & BEHIND_ROUND) !== 0);
           input.behind?.(isBehind || this.delay !== undefined);
         });
         return true;
       }
+      case Type.SKIP:
+        this.each(batch, at, ({ input }) => input.skipMode?.(readU53(batch, at + OFFSET.sequence), this.context));
+        return true;
       case Type.DETACH:
         this.entries.get(readU32(batch, at + OFFSET.line))?.input.detached?.();
         return true;
@@ -400,6 +411,8 @@ export class SubscriptionTable implements EntryOwner {
     if (entry.begin(answer)) Promise.resolve().then(() => entry.reportGap());
     const generation = readU32(batch, at + OFFSET.generation);
     const { snapshot, resumed, status } = answer;
+    const skipMode = answer.quiet ? SkipMode.QUIET : SkipMode.REPORTED;
+    entry.input.skipMode?.(answer.skips ? skipMode : SkipMode.NEVER, this.context);
     if (answer.loading) entry.input.load(LoadPhase.LOADING);
     // A repeated answer begins before the position of a subscription that resumes it.
     const position = answer.answer && resumed ? entry.joined : sequence;
@@ -480,14 +493,19 @@ export class SubscriptionTable implements EntryOwner {
   }
 
   private live(session: Session, line: Line, batch: Uint8Array, start: number, end: number): void {
+    const since = session.sentAt - line.waited;
     if (line.only !== undefined) {
+      line.only.input.arriving?.(session, since);
       this.liveOf(session, line.only, batch, start, end);
       return;
     }
     const { entries } = line;
     const count = entries.length;
     let done = 0;
-    for (let index = 0; index < count; index++) entries[index]!.reportGap();
+    for (let index = 0; index < count; index++) {
+      entries[index]!.reportGap();
+      entries[index]!.input.arriving?.(session, since);
+    }
     // The session passes only messages with the same `generation` header field in one call, so read the field from the
     // first message.
     const generation = readU32(batch, start + OFFSET.generation);
@@ -560,6 +578,7 @@ export class SubscriptionTable implements EntryOwner {
     const message = new Message(session, batch, at);
     if (entry !== undefined) {
       entry.reportGap();
+      entry.input.arriving?.(session, session.arrivedAt);
       const { sequence, generation } = message;
       if (!entry.over && entry.takeSnapshot(sequence)) entry.input.message(message, sequence, generation);
     }

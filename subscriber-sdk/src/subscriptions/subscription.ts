@@ -3,6 +3,10 @@ import {
   keepUnproxied,
   keyBytes,
   type Log,
+  type Session,
+  type SessionContext,
+  SKIPPED,
+  SkipMode,
   type Timers,
   TrunklineError,
   Waiters,
@@ -11,6 +15,7 @@ import {
 import { Events } from '../events.js';
 import type { MessageIterator } from '../iterator.js';
 import type { Message } from '../message.js';
+import { Backlog, type BacklogOwner } from './backlog.js';
 import { Delivery, type MessageHandler } from './delivery.js';
 
 /**
@@ -41,8 +46,9 @@ export interface GapEvent {
   /** Sequence of the last lost message, or 0 if unknown. */
   readonly last: number;
   /**
-   * Cause of the loss, such as `overflow` (the subscriber fell behind), `history` (no longer retained), `source`
-   * (lost before the dispatcher) or `handler` (a custom return handler failed).
+   * Cause of the loss, such as `skipped` (the subscriber was late, and newer messages of the same keys follow),
+   * `overflow` (its buffer was full), `history` (no longer retained), `source` (lost before the dispatcher) or `handler`
+   * (a custom return handler failed).
    */
   readonly reason: string;
 }
@@ -145,6 +151,10 @@ export interface SubscriptionInput {
   load(phase: number, obstacle?: string): void;
   /** Called when the responses begin or cease to arrive late (PROTOCOL.md §36). */
   behind?(isBehind: boolean): void;
+  /** Called with the `SkipMode` of the subscription (PROTOCOL.md §49). */
+  skipMode?(mode: number, context: SessionContext): void;
+  /** Called before each run of responses, with the time at which they were current. */
+  arriving?(session: Session, since: number): void;
   /** Called when tombstones begin or cease to precede the rows that replace theirs (PROTOCOL.md §36). */
   round?(isOpen: boolean): void;
   declaredCall?(event: CallEvent): void;
@@ -173,11 +183,20 @@ interface Position {
   generation: number;
 }
 
+/** What the application has been told, while the messages that it receives may be late. */
+interface Lateness {
+  readonly isLate: boolean;
+  /** Whether the last status that was due, in order with the messages, was `live`. */
+  isShownLive: boolean;
+}
+
 export interface SubscriptionOwner {
   /** @internal The sequence number after which the dispatcher sends responses. */
   readonly resume?: number;
   /** @internal */
   readonly isAnswer?: boolean;
+  /** @internal */
+  readonly share?: { readonly isSlow: boolean } | undefined;
   readonly log: Log;
   /** Without timers, events wait for loops without a limit. */
   readonly timers?: Timers;
@@ -233,7 +252,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   #acceptance: Waiters | undefined;
   readonly #owner: SubscriptionOwner;
   /** Internal state of the subscription, shared with the client and with the code that delivers messages. */
-  readonly #inside: SubscriptionInput & Delivery & Position;
+  readonly #inside: SubscriptionInput & Delivery & Position & Lateness;
 
   /**
    * Use `client.subscribe` to create a subscription.
@@ -259,7 +278,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
 
   /** Current state of the subscription. */
   get state(): SubscriptionState {
-    return this.#state;
+    return this.#state === 'live' && this.#inside.isLate ? 'stale' : this.#state;
   }
 
   /**
@@ -384,9 +403,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   }
 
   /** Implements the internal interface as a nested class, which has access to the subscription's private fields. */
-  static readonly #Inside = class extends Delivery implements SubscriptionInput, Position {
+  static readonly #Inside = class extends Delivery implements SubscriptionInput, Position, Lateness, BacklogOwner {
     sequence = 0;
     generation = 0;
+    isShownLive = false;
+    isQuiet = false;
     /** While the responses arrive late, the stream's own state. A stale stream keeps its own reason. */
     hidden: 'live' | 'stale' | undefined = undefined;
     /** Epochs that wait behind buffered messages, by their first message, or by `undefined` until that arrives. */
@@ -450,6 +471,44 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       if (own === 'live') subscription.#status(isBehind ? 'stale' : 'live', isBehind ? BEHIND : '');
     }
 
+    skipMode(mode: number, context: SessionContext): void {
+      const { backlog } = this;
+      this.isQuiet = mode === SkipMode.QUIET;
+      if ((mode === SkipMode.NEVER) === (backlog === undefined)) return;
+      this.backlog = backlog === undefined ? new Backlog(this, context) : undefined;
+      backlog?.stop();
+      if (backlog?.isLate) this.lateChanged();
+      if (backlog !== undefined) this.drain();
+    }
+
+    arriving(session: Session, since: number): void {
+      this.backlog?.arriving(session, since);
+    }
+
+    get isLate(): boolean {
+      return this.backlog?.isLate === true;
+    }
+
+    get isThrottled(): boolean {
+      return this.subscription.#owner.share?.isSlow === true;
+    }
+
+    isPinned(message: Message): boolean {
+      return this.epochs?.has(message) === true;
+    }
+
+    skipped(count: number): void {
+      if (!this.isQuiet && !this.isOver) this.subscription.emit('gap', { count, first: 0, last: 0, reason: SKIPPED });
+    }
+
+    lateChanged(): void {
+      const { subscription, isLate, generation } = this;
+      if (!this.isShownLive || this.isOver) return;
+      const state = isLate ? 'stale' : 'live';
+      subscription.emit('state', state);
+      if (!this.isOver) subscription.emit('status', { state, reason: isLate ? BEHIND : '', generation });
+    }
+
     kept(count: number, sequence: number): void {
       const { subscription } = this;
       if (subscription.#isUnnoticed('snapshot')) return;
@@ -458,7 +517,7 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
 
     gap(gap: GapEvent): void {
       const { subscription } = this;
-      this.event(() => subscription.emit('gap', gap));
+      this.event(() => subscription.emit('gap', gap), true);
     }
 
     load(phase: number, obstacle?: string): void {
@@ -520,9 +579,16 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
 
   #status(state: 'live' | 'stale' | 'disconnected', reason: string): void {
     if (this.#state !== state) this.#move(state);
-    if (this.#isUnnoticed('status')) return;
-    const event: StatusEvent = { state, reason, generation: this.#inside.generation };
-    this.#inside.event(() => this.emit('status', event));
+    const inside = this.#inside;
+    if (this.#isUnnoticed('status')) {
+      inside.isShownLive = state === 'live';
+      return;
+    }
+    const event: StatusEvent = { state, reason, generation: inside.generation };
+    inside.event(() => {
+      inside.isShownLive = state === 'live';
+      this.emit('status', inside.isShownLive && inside.isLate ? { ...event, state: 'stale', reason: BEHIND } : event);
+    });
   }
 
   /**
@@ -538,7 +604,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       throw new TrunklineError('STATE_INVALID', `invalid subscription state transition from ${this.#state} to ${next}`);
     }
     this.#state = next;
-    if (next !== 'ended' && !this.#isUnnoticed('state')) this.#inside.event(() => this.emit('state', next));
+    if (next === 'ended' || this.#isUnnoticed('state')) return;
+    this.#inside.event(() => this.emit('state', next === 'live' && this.#inside.isLate ? 'stale' : next));
   }
 
   #end(error: TrunklineError): void {

@@ -33,6 +33,7 @@ const FEATURES = [
   'calls',
   'load',
   'marks',
+  'skip',
 ];
 const NONCE_BYTES = 9;
 const NONE = new Uint8Array(0);

@@ -9,6 +9,7 @@ import {
   payload,
   readU32,
   readU53,
+  SKIPPED,
   TrunklineError,
   Type,
 } from '@trunkline/proto/internal';
@@ -253,8 +254,8 @@ export class StreamResponse implements SessionListener {
   private gap(gap: payload.Gap): void {
     const { count, first, last, reason } = gap;
     const isLive = this.snapshotCount === undefined;
-    this.loss ??= reason;
-    if (isLive) this.resume.countMissed(gap);
+    if (reason !== SKIPPED) this.loss ??= reason;
+    if (isLive && reason !== SKIPPED) this.resume.countMissed(gap);
     if (isLive && !this.late) this.resume.advance(last);
     this.event('gap', { count, first, last, reason }, isLive ? this.id : '');
   }

@@ -97,6 +97,11 @@ export abstract class EntryQueue implements Flushable {
     return -1;
   }
 
+  /** Lets `findDroppable` return an entry again. */
+  protected reconsider(index: number): void {
+    this.firstDroppable = index;
+  }
+
   protected at(index: number): OutboxEntry {
     return this.entries[index]!;
   }

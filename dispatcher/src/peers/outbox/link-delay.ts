@@ -11,8 +11,8 @@ const MARK_PAUSE = 100;
 const TOLERANCE = 1000;
 
 /**
- * Notices that the link to another node is full before any caller has timed out. By then, a whole receive window of late
- * answers would be on its way, and would hold up the streams and calls of all that node's clients.
+ * Notices that a link is full before a whole receive window of late responses is on its way, which would hold up all
+ * streams and calls that share the link.
  */
 export class LinkDelay {
   private roundTrip = Number.POSITIVE_INFINITY;
@@ -23,7 +23,14 @@ export class LinkDelay {
   constructor(
     private readonly session: Session,
     private readonly core: Core,
+    /** The `sequence` of the marks. */
+    private readonly mark = DELAY_MARK,
   ) {}
+
+  /** Omits the MARK with which a link that has carried nothing is measured. */
+  postpone(): void {
+    this.markedBytes = this.session.bytesOut;
+  }
 
   /** Sends a MARK if one is due, and returns whether the last one is overdue. */
   check(): boolean {
@@ -34,7 +41,7 @@ export class LinkDelay {
     this.isAnswered = false;
     this.sentAt = now;
     this.markedBytes = session.bytesOut;
-    session.send({ type: Type.MARK, sequence: DELAY_MARK, generation: now % 2 ** 32 });
+    session.send({ type: Type.MARK, sequence: this.mark, generation: now % 2 ** 32 });
     return false;
   }
 

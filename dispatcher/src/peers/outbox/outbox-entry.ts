@@ -21,6 +21,12 @@ export class OutboxEntry {
   addsKey = false;
   /** Time since which the responses, or those that they have replaced, have been waiting, in ms. */
   since = 0;
+  /** Number of responses that were skipped before these, which is reported when they are sent. */
+  skipped = 0;
+  /** Whether responses have been skipped between these, so that their sequence numbers are not consecutive. */
+  isSparse = false;
+  /** Whether the responses have remained after a skip, and are sent before the next one. */
+  isInRound = false;
   /** Links in the list of entries for the same subscriber. */
   older: OutboxEntry | undefined = undefined;
   newer: OutboxEntry | undefined = undefined;
@@ -32,7 +38,7 @@ export class OutboxEntry {
     public buffer: Uint8Array,
     public start: number,
     public end: number,
-    readonly count: number,
+    public count: number,
     /** Withholds the provider's credit until the entry is sent. Used for the overflow policy `block`. */
     readonly hold: CreditHold | undefined,
     /** The message key used for conflation. Set only for the overflow policy `latest`. */
@@ -59,6 +65,14 @@ export class OutboxEntry {
     slab?.enter();
     this.slab?.leave();
     this.slab = slab;
+  }
+
+  /** Replaces the responses with some of them and of the following entries. */
+  refill(buffer: Uint8Array, count: number): void {
+    this.moveTo(buffer, -this.start, undefined);
+    this.end = buffer.length;
+    this.count = count;
+    this.isSparse = true;
   }
 
   /** Releases the entry's buffer and unlinks the entry from its subscriber's list. */
@@ -121,10 +135,10 @@ export class GapEntry extends OutboxEntry {
   }
 
   /** Adds `count` consecutive dropped responses to the gap. */
-  add(buffer: Uint8Array, start: number, end: number, count: number): void {
+  add(buffer: Uint8Array, start: number, end: number, count: number, isSparse = false): void {
     const { missed } = this;
     const first = readU53(buffer, start + OFFSET.sequence);
-    const last = this.member.consecutive ? first + count - 1 : lastSequence(buffer, start, end);
+    const last = this.member.consecutive && !isSparse ? first + count - 1 : lastSequence(buffer, start, end);
     missed.count += count;
     missed.first = Math.min(missed.first, first);
     missed.last = Math.max(missed.last, last);

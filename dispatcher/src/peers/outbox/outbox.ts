@@ -1,4 +1,6 @@
 import {
+  BEHIND,
+  CAUGHT_UP,
   Flag,
   type Header,
   messageKey,
@@ -15,6 +17,7 @@ import { EntryQueue } from './entry-queue.js';
 import { EndEntry, GapEntry, OutboxEntry } from './outbox-entry.js';
 import type { OutboxPort } from './outbox-port.js';
 import type { Missed, Recipient } from './recipient.js';
+import { type SkippingOutbox, skipReplaced } from './skipped-responses.js';
 import { SnapshotEntry, type SnapshotOutbox, SnapshotQueue } from './snapshot-queue.js';
 import type { Snapshot } from './snapshot-source.js';
 
@@ -37,6 +40,9 @@ const ANSWER_FACTOR = 16;
 /** A paced session's batches are divided into parts of this size, if they exceed what the link may take. */
 const PACED_PART = 16 * 1024;
 
+/** When each subscriber last skipped responses to make room. Doing so for every response would take quadratic time. */
+const skippedForRoom = new WeakMap<Recipient, number>();
+
 /** Supplies the size limit of an outbox, in bytes. */
 export interface OutboxLimit {
   readonly outboxBytes: number;
@@ -47,7 +53,7 @@ export interface OutboxLimit {
  * each subscriber's overflow policy applies. With credit available, messages bypass the buffer unless their subscriber
  * is still reading a snapshot.
  */
-export class Outbox extends EntryQueue implements SnapshotOutbox {
+export class Outbox extends EntryQueue implements SnapshotOutbox, SkippingOutbox {
   /** Total size of the buffered messages, in bytes. */
   bytes = 0;
   /** Time at which the outbox became non-empty, in ms. Meaningless while the outbox is empty. */
@@ -345,10 +351,51 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     while (this.bytes + bytes > bound) {
       const index = this.findDroppable();
       if (index < 0) break;
-      this.drop(index);
+      if (this.skipForRoom(this.at(index))) this.reconsider(index);
+      else this.drop(index);
     }
     if (this.droppedBytes > bound * STALLED) this.slabs ??= new Slabs(this.core, Math.ceil(bound / SLABS));
     return this.bytes + bytes <= bound;
+  }
+
+  /** Whether an entry has waited so long that its subscriber skips. The policy `latest` has done so already. */
+  private isOverdue({ member, since }: OutboxEntry): boolean {
+    return member.maySkip === true && member.overflow === 'dropOldest' && this.core.roughNow() - since > BEHIND;
+  }
+
+  private skip(member: Recipient): void {
+    const count = skipReplaced(this, member, this.session.peerMaxMessage);
+    this.core.counters.conflated += count;
+    if (count > 0) member.skip?.(count);
+  }
+
+  /** Skips for a late subscriber that is about to lose an entry, which may hold the only response of a key. */
+  private skipForRoom(entry: OutboxEntry): boolean {
+    if (!this.isOverdue(entry)) return false;
+    const { member } = entry;
+    const now = this.core.roughNow();
+    if (now - (skippedForRoom.get(member) ?? Number.NEGATIVE_INFINITY) < CAUGHT_UP) return false;
+    skippedForRoom.set(member, now);
+    this.skip(member);
+    return true;
+  }
+
+  /** Skips, and keeps the remaining responses until they are sent. The last keys of a large table would starve otherwise. */
+  private beginRound(member: Recipient): void {
+    this.skip(member);
+    for (let entry = member.newestEntry; entry !== undefined; entry = entry.older) entry.isInRound = true;
+  }
+
+  refill(entry: OutboxEntry, responses: readonly Uint8Array[]): void {
+    const buffer = this.core.allocate(responses.reduce((bytes, { length }) => bytes + length, 0));
+    let at = 0;
+    for (const response of responses) {
+      buffer.set(response, at);
+      at += response.length;
+    }
+    this.account(entry, -entry.bytes);
+    entry.refill(buffer, responses.length);
+    this.account(entry, entry.bytes);
   }
 
   /** Drops a buffered entry and records a gap at its position. */
@@ -356,8 +403,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     const entry = this.at(index);
     const { member, older, count } = entry;
     member.miss(count);
+    if (entry.skipped > 0) member.reportSkipped?.(entry.skipped);
     const gap = older instanceof GapEntry ? older : GapEntry.before(entry);
-    gap.add(entry.buffer, entry.start, entry.end, count);
+    gap.add(entry.buffer, entry.start, entry.end, count, entry.isSparse);
     if (gap !== older) this.replace(index, gap);
     this.droppedBytes += entry.bytes;
     this.discard(entry);
@@ -459,7 +507,14 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
   }
 
   sendEntry(entry: OutboxEntry): void {
-    const { member, buffer, start, end } = entry;
+    const { member } = entry;
+    if (entry.count > 0 && !member.left) {
+      if (!entry.isInRound && this.isOverdue(entry)) this.beginRound(member);
+      if (entry.discarded) return;
+      if (entry.skipped > 0) member.reportSkipped?.(entry.skipped);
+      if (member.maySkip) member.dequeuing?.(entry);
+    }
+    const { buffer, start, end } = entry;
     this.discard(entry);
     if (member.left) return;
     if (entry.count === 0) {
@@ -539,6 +594,9 @@ export class Outbox extends EntryQueue implements SnapshotOutbox {
     entry.isReserved = from.isReserved;
     entry.addsKey = from.addsKey;
     entry.since = from.since;
+    entry.skipped = from.skipped;
+    entry.isSparse = from.isSparse;
+    entry.isInRound = from.isInRound;
     this.push(entry);
     this.reviewNewest();
     if (key !== undefined) this.rememberKey(member, key, entry);

@@ -81,6 +81,8 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
     protected override readonly session: Session,
     private readonly core: Core,
     private readonly peer: PacedPeer,
+    /** Added to the `sequence` of each MARK, which sets it apart from those of the session's other ports. */
+    private readonly firstMark = 0,
   ) {
     super(session);
     if (session.link.http !== undefined) return;
@@ -176,7 +178,7 @@ export class PacedPort extends SessionPort implements Flushable, TimerOwner {
     marks.push({ position, sentAt, confirmed, confirmedAt, isAlone });
     this.marks = marks;
     this.marked = position;
-    this.session.send({ type: Type.MARK, sequence: position, generation: sentAt % 2 ** 32 });
+    this.session.send({ type: Type.MARK, sequence: this.firstMark + position, generation: sentAt % 2 ** 32 });
     if (this.timer !== undefined || position === 0) return;
     this.timer = new Timer(this);
     this.core.context.timers.start(this.timer, TARGET);

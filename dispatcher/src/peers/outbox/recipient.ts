@@ -24,6 +24,14 @@ export interface Recipient {
   newestEntry: OutboxEntry | undefined;
   /** Records that a buffered response was replaced by a newer response with the same key. */
   conflate(): void;
+  /** Whether a late subscriber skips to the newest response per key (PROTOCOL.md §49). */
+  readonly maySkip?: boolean;
+  /** Counts responses at the moment they are skipped. */
+  skip?(count: number): void;
+  /** Sends the GAP for responses that were skipped before the next one. */
+  reportSkipped?(count: number): void;
+  /** Called before buffered responses are sent to a subscriber that may skip. */
+  dequeuing?(entry: OutboxEntry): void;
   /** Counts dropped responses at the moment they are dropped. */
   miss(count: number): void;
   /** Counts the bytes of responses that a shutdown drops because the session has already been sent BYE. */

@@ -14,10 +14,11 @@ interface Round {
 }
 
 /**
- * The outbox of a paced session's subscribers with the overflow policy `latest`. They share the link equally, so that
- * a large table does not hold up a small one. Each sends in rounds, because a replaced response goes to the end of the
- * queue, where a key that changes all the time would stay forever. A table is a state that its provider has had only
- * between rounds, so a round is as late as its oldest change, and tables keep deleted rows until it ends.
+ * The outbox of paced subscribers that need only the current state. They share the link equally, so that a large table
+ * does not hold up a small one. With the overflow policy `latest`, each sends in rounds, because a replaced response
+ * goes to the end of the queue, where a key that changes all the time would stay forever. A table is a state that its
+ * provider has had only between rounds, so a round is as late as its oldest change, and tables keep deleted rows until
+ * it ends.
  */
 export class StateOutbox extends Outbox {
   /** The oldest entry of each subscriber that has any, in the order of their turns. */
@@ -30,7 +31,7 @@ export class StateOutbox extends Outbox {
 
   protected override append(entry: OutboxEntry, isServed: boolean): void {
     super.append(entry, isServed);
-    if (entry.older === undefined) this.oldest.set(entry.member, entry);
+    if (!this.oldest.has(entry.member)) this.oldest.set(entry.member, entry);
   }
 
   override discard(entry: OutboxEntry): void {
@@ -81,7 +82,7 @@ export class StateOutbox extends Outbox {
 
   override sendEntry(entry: OutboxEntry): void {
     const { member, count } = entry;
-    if (count === 0) this.endRound(member);
+    if (count === 0 || member.overflow !== 'latest') this.endRound(member);
     else {
       const { since, last } = this.roundOf(entry);
       entry.since = since;

@@ -54,6 +54,11 @@ export class RelayRequest {
   isRetracted = false;
   /** Who the upstream dispatcher believes to be waiting. */
   waiting: Waiting = 'none';
+  /** Whether the upstream stream holds a state, and whether its dispatcher has been told that the link may skip. */
+  holdsState = false;
+  permitsSkips = false;
+  /** Whether the upstream dispatcher has reported that the responses wait too long for the link. */
+  isBehind = false;
   /** Code of the last NOTICE about this request from the upstream dispatcher. ACCEPTED changes it to TIMEOUT. */
   notice: Missing = '';
   noticeText = '';

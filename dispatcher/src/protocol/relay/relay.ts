@@ -1,4 +1,5 @@
 import {
+  BEHIND_LATE,
   Flag,
   IdMap,
   keyBytes,
@@ -10,6 +11,8 @@ import {
   readU32,
   readU53,
   type Session,
+  SKIPPED,
+  SkipMode,
   StreamUse,
   Type,
   writeU32,
@@ -24,6 +27,7 @@ import { isForwardedAsCall } from '../../streams/answers/call-rules.js';
 import { detachedUpstream } from '../../streams/answers/detaching.js';
 import { affects, WAITING_REPORTS, type WaitingChange, waitingOf } from '../../streams/answers/waiting.js';
 import { isInterruption } from '../../streams/delivery/announcements.js';
+import { announceSkip, setRelayedState } from '../../streams/delivery/skipping.js';
 import type { ServiceFacts } from '../../streams/inheritance.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
 import { firstResponse } from '../../streams/status/event-runs.js';
@@ -36,6 +40,7 @@ import { LinkDelay } from './link-delay.js';
 import { beginLoad, followLoad, snapshotLoaded } from './loading.js';
 import { RelayRequest } from './relay-request.js';
 import { Resync, Resyncs } from './resync.js';
+import { SkipPermits } from './skip-permits.js';
 
 /** A relay subscribes to all responses, because filters and return handlers are applied locally. */
 const TERMS: payload.Terms = { filter: '', returnHandler: 'broadcast', group: '', rate: 0, overflow: '' };
@@ -76,6 +81,7 @@ export class Relay implements RelayPort {
   /** The last position of each stream, used to resume after a reconnect. */
   private positions = new WeakMap<object, RelayRequest>();
   private readonly resyncs: Resyncs;
+  private readonly permits: SkipPermits;
   /** Undefined without a session. */
   private delay: LinkDelay | undefined = undefined;
 
@@ -88,6 +94,10 @@ export class Relay implements RelayPort {
     readonly label: string,
   ) {
     this.resyncs = new Resyncs(core, (request) => this.sendRequest(this.peer!.session, request, FROM_KEPT));
+    this.permits = new SkipPermits(core, ({ id, upstream, permitsSkips }) => {
+      const sequence = permitsSkips ? SkipMode.REPORTED : SkipMode.NEVER;
+      this.peer?.session.send({ type: Type.SKIP, code: upstream.stream.code, line: id, sequence });
+    });
   }
 
   // ---- Session ----
@@ -111,8 +121,8 @@ export class Relay implements RelayPort {
     return this.requests.get(generation)?.snapshotProgressAt ?? Number.NEGATIVE_INFINITY;
   }
 
-  get isLate(): boolean {
-    return this.delay?.isLate === true;
+  isLate({ generation }: Upstream): boolean {
+    return this.delay?.isLate === true || this.requests.get(generation)?.isBehind === true;
   }
 
   private delayChanged(): void {
@@ -128,6 +138,7 @@ export class Relay implements RelayPort {
     for (const request of this.requests.values()) {
       this.savePosition(request);
       this.resyncs.stop(request);
+      this.permits.stop(request);
     }
     this.requests.clear();
     this.lines.clear();
@@ -148,6 +159,7 @@ export class Relay implements RelayPort {
     // A repeated REQUEST that has crossed the end of its subscription opens a new one.
     if (request.resync === 'requested') this.cancel(request);
     this.resyncs.stop(request);
+    this.permits.stop(request);
     if (request.line !== 0 && this.lines.get(request.line) === request) this.lines.delete(request.line);
   }
 
@@ -206,6 +218,17 @@ export class Relay implements RelayPort {
     if (session === undefined || !this.requests.has(generation)) return;
     const sequence = isIdle ? StreamUse.IDLE : StreamUse.IN_USE;
     session.send({ type: Type.IDLE, code: stream.code, line: generation, sequence });
+  }
+
+  reviewSkips({ generation }: Upstream, needsAll: boolean): void {
+    const request = this.requests.get(generation);
+    if (request !== undefined) this.permits.review(request, needsAll);
+  }
+
+  private learnState(request: RelayRequest, holdsState: boolean): void {
+    request.holdsState = holdsState;
+    setRelayedState(streamOf(request.upstream), holdsState);
+    this.permits.check(request);
   }
 
   sendDetach({ generation, stream }: Upstream): void {
@@ -352,12 +375,19 @@ export class Relay implements RelayPort {
     } else if (type === Type.GAP) {
       const gap = session.decode(payload.gap, batch, at);
       if (gap === undefined || (gap.request !== 0 && gap.request !== request.id)) return;
-      if (request.resync instanceof Resync) request.resync.missed();
+      if (gap.reason === SKIPPED) announceSkip(streamOf(upstream), gap.count);
+      else if (request.resync instanceof Resync) request.resync.missed();
       else if (gap.reason === 'source') responsesLost(streamOf(upstream), upstream, () => this.missed(request, gap));
       else this.missed(request, gap);
     } else if (type === Type.LOAD) {
       followLoad(request, readU53(batch, at + OFFSET.sequence), session.decode(payload.status, batch, at)?.reason);
       this.resyncs.schedule(request);
+    } else if (type === Type.SKIP) {
+      this.learnState(request, readU53(batch, at + OFFSET.sequence) !== SkipMode.NEVER);
+    } else if (type === Type.BEHIND) {
+      const wasBehind = request.isBehind;
+      request.isBehind = (readU53(batch, at + OFFSET.sequence) & BEHIND_LATE) !== 0;
+      if (request.isBehind !== wasBehind) reviewSource(streamOf(upstream));
     } else if (type === Type.POSITION) {
       if (!request.reading) request.position.advance(readU53(batch, at + OFFSET.sequence));
     } else if (type === Type.END) {
@@ -444,6 +474,7 @@ export class Relay implements RelayPort {
     const continues = answer.resumed === true && stream.messagesIn > 0 && stream.continuity.openGapAt === undefined;
     if (acceptance.partial || continues) upstream.hasResponded = true;
     if (isNew) joinUpstream(stream, acceptance, request.origin);
+    this.learnState(request, answer.skips === true);
     beginLoad(request, answer, acceptance.partial);
     request.owesStatus = request.stale && stream.status === 'stale';
     // New subscribers are accepted only after the upstream dispatcher has sent its whole snapshot. Existing subscribers

@@ -14,7 +14,8 @@ import { LastPerKeyHistory } from '../retained/retention.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
-import { reportLateness, reportRound } from './lateness.js';
+import { reportLateness, reportRound, reportWait } from './lateness.js';
+import { forgetTableRequest, reviewLinks, reviewSkipping, type Skipping, skipGaps } from './skipping.js';
 
 /**
  * Added to the load of a subscriber whose client has asked for slower delivery. The value exceeds any real load, so
@@ -51,6 +52,8 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
   counter: DeliveryCounter | undefined = undefined;
   /** Number of dropped responses that have not been reported in a GAP yet. */
   unreported = 0;
+  /** Only the functions in `skipping.ts` change this. */
+  skipping: Skipping = 'never';
   /** The subscriber's newest entry in the send buffer, which links to its older entries. */
   newestEntry: OutboxEntry | undefined = undefined;
   /** ID of the first request, or 0. Stored inline because most subscriptions have only one request. */
@@ -99,6 +102,8 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     this.lane.stream.state.parallel?.review();
     if (this.first === 0 && this.others === undefined) return false;
     this.reviewWaiting();
+    forgetTableRequest(this, request);
+    if (this.index >= 0 && this.answered) reviewSkipping(this);
     return true;
   }
 
@@ -179,6 +184,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     if (this.index >= 0) this.peer.deltas?.forget(this.lane.line);
     stream.leave(this);
     this.reviewWaiting();
+    if (!this.maySkip) reviewLinks(stream, false);
   }
 
   /**
@@ -258,7 +264,36 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
   /** Sends responses to the subscriber, without skipping those that its snapshot already contained. */
   sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
     this.countSent(count, end - start);
-    this.peer.outboxOf(this).deliver(this, buffer, start, end, count);
+    const { peer } = this;
+    if (this.maySkip) {
+      peer.linkPacing?.review(this);
+      if (peer.takesStamps && this.newestEntry === undefined) peer.session.stamp(peer.core.roughNow());
+    }
+    peer.outboxOf(this).deliver(this, buffer, start, end, count);
+  }
+
+  get maySkip(): boolean {
+    return this.skipping === 'reported' || this.skipping === 'quiet';
+  }
+
+  /** The client never sees the skipped responses, so they are taken off the delivery count. */
+  skip(count: number): void {
+    const { counter } = this;
+    if (counter !== undefined) {
+      counter.count -= count;
+      counter.conflatedAt = counter.count;
+    }
+    this.lane.stream.service.totals.conflated += count;
+  }
+
+  reportSkipped(count: number): void {
+    for (const gap of skipGaps(this, count)) this.peer.session.sendEncoded(gap);
+  }
+
+  dequeuing(entry: OutboxEntry): void {
+    const { peer } = this;
+    if (peer.takesStamps) peer.session.stamp(peer.core.roughNow());
+    if (this.overflow === 'dropOldest' && this.index >= 0) reportWait(this, entry);
   }
 
   missAfterBye(bytes: number): void {
@@ -274,7 +309,7 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
   }
 
   dequeued(since?: number): void {
-    if (this.peer.paced !== undefined && this.index >= 0) reportLateness(this, since);
+    if ((this.peer.paced !== undefined || this.maySkip) && this.index >= 0) reportLateness(this, since);
   }
 
   reportRound(isOpen: boolean): void {

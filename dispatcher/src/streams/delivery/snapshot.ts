@@ -1,4 +1,4 @@
-import { LoadPhase, messageKey, OFFSET, payload, readU53, Type, writeU32 } from '@trunkline/proto/internal';
+import { LoadPhase, messageKey, OFFSET, payload, readU53, SkipMode, Type, writeU32 } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { isReadAsCall } from '../answers/call-rules.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
@@ -15,6 +15,7 @@ import { type Joining, needsOnlyResult, type Start } from './joining.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { decideResumption, isResuming, type Loss, type Resumption } from './resumption.js';
+import { reviewSkipping, skipModeOf } from './skipping.js';
 import { StreamSnapshot } from './stream-snapshot.js';
 import { passes } from './visible-keys.js';
 
@@ -40,6 +41,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   const { lane, counter, takesPositions } = member;
   const { stream } = lane;
   if (counter !== undefined && counter.joinedAt < 0) counter.start(stream.sequence, lane.delaysResponses);
+  reviewSkipping(member, isDuplicate || member.requestCount > 1);
   const roleFilter = roleFilterOf(member);
   lane.keys?.accepted(roleFilter);
   // A reader of the latest value must learn whether its role hides the result.
@@ -103,6 +105,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
   const { stream } = lane;
   const { kind } = resumption;
   const { status, reason, source: bySource } = acceptedStatus(member);
+  const skipMode = skipModeOf(member);
   const accepted = payload.writeAccepted({
     request,
     epoch,
@@ -122,6 +125,8 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     events: member.peer.isDownstream && servesEvents(stream),
     call: isReadAsCall(stream) && takesAnswers && !needsOnlyResult(joining),
     silent: reportsSilence(member),
+    skips: skipMode !== SkipMode.NEVER,
+    quiet: skipMode === SkipMode.QUIET,
     state: member.isRelay && !isNode(member) && retainsState(stream) && !sendsOnlyChanges(stream),
   });
   const { code, generation, sequence } = stream;

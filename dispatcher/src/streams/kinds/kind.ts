@@ -43,6 +43,11 @@ export interface StreamKind {
   /** Whether the subscriber needs a gap beyond the losses that sequence numbers and retained responses show. */
   needsGap(joining: Joining): boolean;
 
+  // ---- A subscriber is late ----
+
+  /** Whether the newest response of a key makes the earlier ones needless, so that a late reader skips them. */
+  holdsState(stream: Stream): boolean;
+
   // ---- Memory runs short ----
 
   /** Whether a stream without subscribers may be closed to make room at a limit. */

@@ -42,6 +42,8 @@ export const provided: StreamKind = {
 
   needsGap: () => false,
 
+  holdsState: () => false,
+
   mayYield: () => true,
 
   yieldsMemory: () => true,

@@ -17,4 +17,6 @@ export const push: StreamKind = {
   },
 
   needsGap: returnsToEmptyStream,
+
+  holdsState: ({ history }) => history?.isState === true,
 };

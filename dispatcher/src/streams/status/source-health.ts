@@ -31,7 +31,7 @@ interface Report {
   readonly isSilence: boolean;
 }
 
-const isLate = ({ provider }: Upstream): boolean => provider.relay?.isLate === true;
+const isLate = (upstream: Upstream): boolean => upstream.provider.relay?.isLate(upstream) === true;
 const shortened = (reason: string): string => reason.slice(0, MAX_REASON).toWellFormed();
 
 /**

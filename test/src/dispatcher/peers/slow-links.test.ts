@@ -68,7 +68,7 @@ test('a link that becomes slow is not filled according to its earlier speed', as
 test('a subscriber of every message is stale while it is behind, loses nothing, and does not delay a table', async () => {
   const world = await startPages({ keep: 'lastPerKey' });
   const { client } = await world.page(20_000);
-  const subscription = client.subscribe(1);
+  const subscription = client.subscribe(1, { overflow: 'disconnect' });
   const events = record(subscription);
   const read = () => version(table.get('count'));
   const table = client.table(1, undefined, { filter: 'key == "count"' });

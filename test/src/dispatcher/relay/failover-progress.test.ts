@@ -96,7 +96,8 @@ for (const isOpen of [false, true]) {
 test('a stream that is late without a snapshot moves', async () => {
   const { system, provide, client } = await start({ keep: 'last' }, { keep: 'last' }, { speed: 30_000 });
   const [first, second] = [await provide(0, accepts), await provide(1, accepts)];
-  client.subscribe(CODE, {}, () => {});
+  // The link would skip for any other subscriber, and so stay current.
+  client.subscribe(CODE, { overflow: 'disconnect' }, () => {});
   await system.advance(1000);
   for (let step = 0; step < 150 && second.length === 0; step++) {
     first[0]!.respond(ROW.repeat(10));
