@@ -122,8 +122,12 @@ export function streamAddress({
 }
 
 export const Status = ({ row }: { readonly row: Pick<StreamRow, 'status' | 'reason' | 'since'> }) =>
-  row.status === 'live' ? (
+  row.status === 'live' && row.reason === '' ? (
     <Badge tone="ok">live</Badge>
+  ) : row.status === 'live' ? (
+    <span title={row.reason}>
+      <Badge tone="warning">loading</Badge>
+    </span>
   ) : (
     <span title={row.reason}>
       <Badge tone={row.status === 'stale' ? 'critical' : 'warning'}>

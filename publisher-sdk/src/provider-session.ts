@@ -25,6 +25,7 @@ import {
   UpstreamRefusal,
   UpstreamRequest,
   type WaitingEvent,
+  warnOnce,
   writeHeader,
 } from '@trunkline/proto/internal';
 import { type Backlog, Backlogs } from './backlogs.js';
@@ -390,8 +391,8 @@ export class ProviderSession {
   }
 
   /**
-   * Handles a NOTICE about whether the dispatcher routes the service codes that this provider offered. Returns false if
-   * the header contains a service code, because such a NOTICE is for the subscriber client.
+   * Handles a NOTICE about whether the dispatcher routes the offered service codes, or about a handler that owes its
+   * state. Returns false if the header contains a service code, because such a NOTICE is for the subscriber client.
    */
   private receiveNotice(batch: Uint8Array, at: number): boolean {
     if (readU32(batch, at + OFFSET.code) !== NO_SERVICE) return false;
@@ -400,6 +401,10 @@ export class ProviderSession {
     const { code, message } = notice;
     if (code === '') {
       this.side.known(message);
+      return true;
+    }
+    if (code === 'TIMEOUT') {
+      warnOnce(this.log, message, { service: notice.ranges[0] }, message);
       return true;
     }
     // Add the "not routed" prefix to every notice except DISCONNECTED, which is about delayed publishes instead of

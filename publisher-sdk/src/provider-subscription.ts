@@ -42,7 +42,6 @@ const Fact = {
   TABLE: 1,
   RESPONDED: 2,
   KEYED: 4,
-  RETURNED: 8,
   MARKED: 16,
   GAP: 32,
   /** A built-in source reports its own loads and losses. */
@@ -68,8 +67,6 @@ const Fact = {
   GENERATOR: 1 << 19,
 } as const;
 
-/** Maximum number of codes of a range for which a handler's end-of-keys markers are remembered. */
-const MAX_MARKED_CODES = 10_000;
 const MAX_REASON = 256;
 const WAITING = 'waiting for the previous handler to stop and the new one to start';
 /** The usual end of a request. Capturing a stack trace for each would take a third of the time of a call. */
@@ -283,12 +280,7 @@ export class ProviderSubscription implements Subscription {
     if (this.registration.declaresTable) return;
     this.accept();
     if (this.over || this.has(Fact.MARKED | Fact.MANAGED)) return;
-    if (this.has(Fact.KEYED) && !this.has(Fact.STALE)) this.markLoaded(false);
-    else if (this.has(Fact.TABLE)) {
-      this.sendLoad(LoadPhase.RETURNED);
-      if (this.registration.marks.get(this.code) === true) this.sendLoad(LoadPhase.LOADING);
-    }
-    this.flags |= Fact.RETURNED;
+    if (this.has(Fact.KEYED) && !this.has(Fact.STALE)) this.markLoaded();
   }
 
   private runGenerator(values: Values): void {
@@ -311,7 +303,7 @@ export class ProviderSubscription implements Subscription {
     this.move('accepted');
     if (status !== undefined) this.peer.send(Type.STATUS, this, status);
     else if (this.has(Fact.DELAYED)) this.peer.send(Type.STATUS, this, payload.status.encode({ state: 'live' }));
-    // The declaration of a table is its acceptance, so that the dispatcher never starts to infer its load.
+    // The declaration of a table is its acceptance, so that `loadWait` never declares it a feed of changes.
     else if (!this.registration.declaresTable) this.peer.send(Type.ACCEPTED, this);
     this.announceLoad();
   }
@@ -325,8 +317,7 @@ export class ProviderSubscription implements Subscription {
   announceLoad(): void {
     const { declaresTable } = this.registration;
     if (declaresTable) this.sendLoad(LoadPhase.DECLARED);
-    const isKnownToMark = this.has(Fact.TABLE) && !this.has(Fact.MANAGED) && this.registration.marks.has(this.code);
-    if (declaresTable || isKnownToMark || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
+    if (declaresTable || this.has(Fact.ANNOUNCED)) this.sendLoad(LoadPhase.LOADING);
   }
 
   failed(error: unknown): void {
@@ -540,42 +531,31 @@ export class ProviderSubscription implements Subscription {
   }
 
   loaded(): boolean {
-    return this.markLoaded(true);
+    return this.markLoaded();
   }
 
-  /** @param isCalled Whether the handler has called `loaded`, as opposed to returning after a key. */
-  private markLoaded(isCalled: boolean): boolean {
+  private markLoaded(): boolean {
     if (this.state === 'over') return false;
     this.called();
     this.accept();
-    const { sender, peer, code, line, generation } = this;
-    const isInferred = this.has(Fact.TABLE) && !this.has(Fact.MANAGED);
-    const isFirst = !this.has(Fact.MARKED | Fact.GAP);
+    const { sender, peer, code } = this;
+    const isPlainTable = this.has(Fact.TABLE) && !this.has(Fact.MANAGED);
     this.flags |= Fact.MARKED;
     sender?.reportLoss(true);
     sender?.loaded();
     if (sender?.hasDropped) {
       // The keys are not complete. Another gap keeps the dispatcher from taking the later ones for the whole state.
       sender.hasDropped = false;
-      if (isInferred) this.flags |= Fact.TORN;
+      if (isPlainTable) this.flags |= Fact.TORN;
       this.sendGap();
       return true;
     }
     if (this.has(Fact.TORN)) return true;
-    if (isInferred && this.has(Fact.COMPLETE) && this.has(Fact.HAD_OUTAGE)) {
+    if (isPlainTable && this.has(Fact.COMPLETE) && this.has(Fact.HAD_OUTAGE)) {
       const text =
         'loaded() after stale() deletes no keys: use provideTable, or call gap() before sending all keys again';
       warnOnce(peer.log, `outage ${code}`, { service: code }, text);
     }
-    if (isFirst && isInferred) {
-      const { marks } = this.registration;
-      if (marks.size < MAX_MARKED_CODES || marks.has(code)) marks.set(code, isCalled || marks.get(code) === true);
-      // The buffered keys may take longer than the dispatcher would wait for a provider that it does not know.
-      if (sender?.backlog !== undefined)
-        peer.session.send({ type: Type.LOAD, code, line, generation, sequence: LoadPhase.LOADING });
-    }
-    // Tells the dispatcher that this handler's return does not complete its keys.
-    if (isInferred && isCalled && !this.has(Fact.RETURNED | Fact.COMPLETE)) this.sendLoad(LoadPhase.RETURNED);
     this.flags = (this.flags & ~Fact.HAD_OUTAGE) | Fact.COMPLETE;
     this.sendMarker();
     return true;

@@ -12,8 +12,6 @@ export interface Registration {
   readonly declaresTable: boolean;
   /** Whether the handler needs the field `declared` of its requests. */
   readonly needsDeclaration: boolean;
-  /** The codes for which the handler has marked the end of its keys, and whether it has ever called `loaded` for that. */
-  readonly marks: Map<number, boolean>;
   /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
   waitsForCredit: boolean;
   /** Whether the log has a warning that the handler loses responses. */
@@ -45,7 +43,6 @@ export class Registrations {
       handler,
       declaresTable,
       needsDeclaration,
-      marks: new Map(),
       waitsForCredit: false,
       hasWarned: false,
     };

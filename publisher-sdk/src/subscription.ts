@@ -10,6 +10,7 @@ import type { ErrorCode, Meta } from '@trunkline/proto';
  * - Any other value is sent as the final response. A boolean is ignored after a response with a key, and directly after
  * a call such as `respond`, so `(subscription) => subscription.respond(…)` works as expected.
  *
+ * For a value, start by sending the current one, because subscribers are stale until then after a restart.
  * For a table, prefer `provideTable`.
  * With `provide`, the keys are complete when the handler calls `loaded`, or returns or resolves after sending a key. Tables
  * then become live, and the dispatcher deletes the retained keys that were not sent again.
@@ -112,8 +113,8 @@ export interface Subscription {
    */
   stale(reason: string): boolean;
   /**
-   * Reports that the provider's source is available, and accepts the request if necessary. Returns false if the
-   * subscription has ended.
+   * Reports that the provider's source is available, and accepts the request if necessary. After the acceptance, it also
+   * confirms that the value of an earlier run is current. Returns false if the subscription has ended.
    */
   live(): boolean;
   /**
@@ -128,6 +129,8 @@ export interface Subscription {
    * that returns before it has sent its keys or may have none. Returns false if the subscription has ended.
    */
   loaded(): boolean;
+  /** @internal Whether the dispatcher retains the last response per key. */
+  readonly isTable?: boolean;
   /**
    * @internal For built-in sources, which handle backpressure and losses themselves. With `true`, announces that the
    * state is incomplete until `loaded` or a call with `false`, which deletes no key. Never accepts the request.

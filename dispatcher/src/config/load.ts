@@ -58,7 +58,9 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const served = ownSourceServices(document, placeholders).map((service) => ({
     retry: input.defaults?.retry,
     cache: input.defaults?.cache,
+    loadWait: input.defaults?.loadWait,
     ...service,
+    limits: { ...input.defaults?.limits, ...service.limits },
   }));
   checkRefreshTokens(document);
   checkSavedResults(document);

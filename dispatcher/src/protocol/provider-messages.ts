@@ -4,6 +4,7 @@ import {
   Flag,
   isNewerGeneration,
   knownCode,
+  LoadPhase,
   OFFSET,
   payload,
   readU32,
@@ -170,7 +171,11 @@ export class ProviderMessages {
     else streamOf(upstream).source?.heard(lastReceived, upstream);
     upstream.staleKind = fields.state === 'stale' ? readU53(batch, at + OFFSET.sequence) : StaleKind.PLAIN;
     upstream.answerReceived(lastReceived);
-    if (fields.state !== 'stale') forwardLiveReport(streamOf(upstream), accepts);
+    if (fields.state === 'stale') return;
+    // A source reports its connection, which says nothing about a value.
+    const confirms = !accepts && upstream.servedBy !== 'runner';
+    if (confirms) streamOf(upstream).completeness?.confirmValue(upstream);
+    forwardLiveReport(streamOf(upstream), !confirms);
   }
 
   private gap(peer: Peer, batch: Uint8Array, at: number): void {
@@ -186,8 +191,10 @@ export class ProviderMessages {
   private load(peer: Peer, batch: Uint8Array, at: number): void {
     const upstream = this.find(peer, batch, at);
     if (upstream === undefined) return;
+    const phase = readU53(batch, at + OFFSET.sequence);
+    if (phase === LoadPhase.DECLARED && streamOf(upstream).isTable) upstream.declareTable();
     upstream.answerReceived(peer.session.lastReceived);
-    streamOf(upstream).completeness?.report(upstream, readU53(batch, at + OFFSET.sequence));
+    streamOf(upstream).completeness?.report(upstream, phase);
   }
 
   /** Handles PROBE or PROBE_REPLY: marks the upstream subscription as alive and calls the service's probe listener. */

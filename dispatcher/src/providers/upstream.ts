@@ -81,6 +81,8 @@ export interface UpstreamEvents {
   mayBeReordered(upstream: Upstream): boolean;
   /** The request has left the provider's queue. */
   requested(upstream: Upstream): void;
+  /** The request has been repeated, because a responsive provider has not answered it. */
+  unanswered(upstream: Upstream): void;
   /**
    * The provider has answered for the first time, or again after the subscription was stale.
    * @param isNewRun Whether the provider's handler has been called again.
@@ -488,6 +490,7 @@ export class Upstream extends Timer {
     }
     if (provider.relay === undefined) provider.pacer.review(this, Math.ceil(this.core.now()));
     this.sendRequest();
+    this.events.unanswered(this);
   }
 
   /**

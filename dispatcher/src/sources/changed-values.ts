@@ -14,6 +14,7 @@ const UNIDENTIFYING = { saveResults: undefined, maxSavedAge: undefined };
 /** The options of a service that do not affect its values. */
 const TIMING = {
   retention: 0,
+  loadWait: 0,
   every: 0,
   maxPages: 0,
   maxProcesses: 0,

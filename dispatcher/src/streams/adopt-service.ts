@@ -1,4 +1,3 @@
-import { LoadPhase } from '@trunkline/proto/internal';
 import { reviewStreamSkipping } from './delivery/skipping.js';
 import { type Adoption, adoptionOf } from './fate.js';
 import { leavePush } from './pushed.js';
@@ -59,6 +58,7 @@ export function adoptService(
   }
   // The responses that the last provider still had to send are lost.
   if (service.definition.push && outdated.length > 0) reportUnknownGap(stream);
+  stream.completeness?.retime();
   stream.completeness?.review();
   if (!stream.served || service.sendHandler.joins) stream.assign();
   else if (!stream.hasLiveUpstream) reviewFailover(stream);
@@ -136,10 +136,7 @@ function adoptRetention(stream: Stream): void {
 function beginCompleteness(stream: Stream): void {
   const completeness = stream.ensureCompleteness();
   for (const upstream of stream.upstreams) {
-    if (upstream.state !== 'live' && upstream.state !== 'stale') continue;
-    completeness.begin(upstream);
-    // The provider was not asked to report on its handler, which may have returned long ago.
-    completeness.report(upstream, LoadPhase.RETURNED);
+    if (upstream.state === 'live' || upstream.state === 'stale') completeness.begin(upstream);
   }
 }
 

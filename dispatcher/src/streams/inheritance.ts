@@ -1,17 +1,19 @@
 // What a relayed service takes from its upstream dispatcher (PROTOCOL.md §48).
 import type { payload } from '@trunkline/proto/internal';
+import { ALL_KEYS, MAX_LAST_PER_KEY } from '../options/tables/streams.js';
 import { type InheritedOption, impliedKind, type Keep, type ServiceDefinition } from '../routing/service.js';
 
 export type ServiceFacts = Readonly<payload.ServiceFacts>;
 
+/** A table without a limit on its keys has the largest size that an edge can configure. */
 export const sizeOf = (keep: Keep): number =>
-  keep.mode === 'ring' ? keep.size : keep.mode === 'lastPerKey' ? keep.max : 0;
+  keep.mode === 'ring' ? keep.size : keep.mode === 'lastPerKey' ? Math.min(keep.max, MAX_LAST_PER_KEY) : 0;
 
 export const isStateMode = (mode: string): boolean => mode === 'last' || mode === 'lastPerKey';
 
 function reportedKeep({ keep: mode, size }: ServiceFacts): Keep {
   if (mode === 'last') return { mode };
-  if (mode === 'lastPerKey' && size > 0) return { mode, max: size };
+  if (mode === 'lastPerKey' && size > 0) return { mode, max: size < MAX_LAST_PER_KEY ? size : ALL_KEYS };
   return mode === 'ring' && size > 0 ? { mode, size } : { mode: 'none' };
 }
 

@@ -5,6 +5,7 @@ import { PushState } from './kinds/state.js';
 import { createHistory } from './retained/retention.js';
 import { RingHistory } from './retained/ring.js';
 import { watchSource } from './status/source-health.js';
+import { awaitNextValue } from './status/state-wait.js';
 import { BOUNDARY, SHUTDOWN_REASON, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
 
@@ -68,6 +69,7 @@ export function dropPushedValue(stream: Stream): void {
   history.report(core.memory.retained, 0);
   stream.history = createHistory(history.keep, history.maxBytes, stream.sequence);
   stream.history!.chargeTo(service.totals);
+  if (service.definition.loadWait !== 0) awaitNextValue(stream);
 }
 
 /** The pushed streams of all services that have no subscribers, least recently used first. */

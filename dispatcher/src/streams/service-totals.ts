@@ -30,6 +30,8 @@ export class ServiceTotals {
   timedOutAt = Number.NEGATIVE_INFINITY;
   /** Whether the latest request that got no answer had no provider. */
   lackedProvider = false;
+  /** Whether a value or table has ever been awaited for longer than `loadWait`. */
+  hasOverdueState = false;
   /** The provider whose queue last served the newest calls first, and when. */
   lastOverload: { readonly provider: string; readonly at: number } | undefined = undefined;
   /** The label of the provider whose handler last threw, and when. Only the stream's owner knows it. */

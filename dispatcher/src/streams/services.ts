@@ -25,7 +25,6 @@ import { ServiceTotals } from './service-totals.js';
 import type { SourceHealth } from './status/source-health.js';
 import { upstreamEvents } from './status/upstream-events.js';
 import type { Stream } from './stream.js';
-import { Markings } from './undeclared/inference.js';
 import type { ParallelCalls } from './undeclared/parallel-calls.js';
 
 const NO_PROVIDERS: readonly Provider[] = [];
@@ -79,7 +78,6 @@ export class Service {
    * The health of each stream's data source. It is stored here so that streams without this state use no memory for it.
    */
   readonly sources = new Map<Stream, SourceHealth>();
-  readonly markings = new Markings();
   readonly totals = new ServiceTotals();
   readonly upstreamEvents = upstreamEvents;
   readonly leftovers = new Leftovers();

@@ -150,9 +150,9 @@ export class Stream implements TimerOwner, UpstreamOwner {
     return sources.size === 0 ? undefined : sources.get(this);
   }
 
-  /** Whether the stream is stale because of its source. Only `failoverAfter` moves such a stream. */
+  /** Whether the stream is stale because of its source or its outdated state. Only `failoverAfter` moves such a stream. */
   get isSourceStale(): boolean {
-    return this.source?.isCause === true;
+    return this.source?.isCause === true || this.completeness?.wait?.isCause === true;
   }
 
   get pinned(): boolean {

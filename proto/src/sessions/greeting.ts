@@ -54,6 +54,7 @@ export const FEATURES = [
   'declared',
   'push',
   'skip',
+  'overdue',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

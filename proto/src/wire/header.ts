@@ -91,11 +91,11 @@ export const Type = {
 export const LoadPhase = {
   COMPLETE: 0,
   LOADING: 1,
-  /** The handler's return does not complete its keys: it has returned without a key, or calls `loaded` itself. */
+  /** Ignored. The SDKs of 1.5 send it. */
   RETURNED: 2,
-  /** The state is taken for complete, because a wait has expired. */
+  /** The state is taken for complete, because none will come or a source's own wait has expired. */
   ASSUMED: 3,
-  /** The provider reports the start and end of every load of this subscription, so nothing is inferred. */
+  /** The provider reports the start and end of every load of this subscription. */
   DECLARED: 4,
 } as const;
 /** @internal */

@@ -12,7 +12,7 @@ from ._commands import Command
 from ._connection import Connection, ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage, check_handler
 from ._deliveries import ConsumeOptions, Deliveries
-from ._errors import TrunklineError, check_keywords, check_listener, check_timeout, log, timed_out
+from ._errors import TrunklineError, check_keywords, check_listener, check_timeout, log, timed_out, warn_once
 from ._handlers import Handler
 from ._listeners import Listeners
 from ._messages import Message, Publication
@@ -119,7 +119,9 @@ class Router:
             else:
                 self.requests.on_again(again.request)
         elif item.type == Type.NOTICE and item.route.code == NO_SERVICE and (notice := decode(payloads.Notice, item)):
-            if notice.code:
+            if notice.code == "TIMEOUT":
+                warn_once(notice.message)
+            elif notice.code:
                 log.warning("%s: %s", notice.code, notice.message)
             else:
                 log.info("%s", notice.message)

@@ -36,8 +36,6 @@ class Handler:
         self.codes = codes
         self.takes_table = takes_table
         self.is_async = is_async(function)
-        # The codes for which the handler has yielded `SnapshotEnd()` after its initial keys (M-178).
-        self.marked_codes: set[int] = set()
         # When a call that stopped late was last logged, by log level.
         self.logged_at: dict[int, float] = {}
         self.undeclared = UndeclaredFields(function)

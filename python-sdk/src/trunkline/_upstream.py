@@ -23,8 +23,6 @@ from ._wire import LoadPhase, Route, Type, encode_message
 if TYPE_CHECKING:
     from ._providing import Provider
 
-# Most codes of a range for which a handler is remembered to yield `SnapshotEnd()`.
-MAX_MARKED_CODES = 10_000
 MAX_REASON = 256
 MAX_ERROR_MESSAGE = 900
 # The `sequence` of a STATUS that leaves the request subject to the service's deadline.
@@ -94,8 +92,7 @@ class Upstream:
         self._provider = provider
         self._session = session
         self._is_table = is_table
-        self._is_answered = False
-        self._has_gap = False
+        self._has_reported = False
         self._keys: Literal["loading", "complete", "interrupted"] = "loading"
         self._turn = Turn()
         self._running = 0
@@ -168,12 +165,7 @@ class Upstream:
         self._on_answered()
 
     def _on_answered(self) -> None:
-        """With the first answer, the dispatcher starts to wait for a table's keys."""
-        is_first, self._is_answered = not self._is_answered, True
-        # A dispatcher that has not seen this handler's marker, such as a restarted one, would stop waiting for it.
-        will_mark = self._is_table and self.route.code in self.handler.marked_codes
-        if is_first and will_mark and not self.is_over:
-            self._session.send(Type.LOAD, None, self.route._replace(sequence=LoadPhase.LOADING))
+        """Called when the dispatcher has been sent a message that it takes for the answer."""
 
     def cancel(self) -> None:
         self._task.cancel()
@@ -303,6 +295,7 @@ class Upstream:
     async def _respond(self, content: Content) -> None:
         session = self._session
         session.check_size(size_of(content))
+        self._has_reported = True
         if not self.is_accepted:
             self._accept()
         while session.credit <= 0 and not self.is_over:
@@ -313,14 +306,15 @@ class Upstream:
                 self._provider.on_ended(self)
 
     def _report(self, event: Stale | Live | Gap | SnapshotEnd) -> None:
+        is_first, self._has_reported = not self._has_reported, True
+        # A `Live()` that accepts the request confirms no value. A thread's generator is accepted before it can yield.
+        if isinstance(event, Live) and (not self.is_accepted or (is_first and self.is_blocking_generator)):
+            self._accept()
+            return
         self._accept(is_stale=isinstance(event, Stale))
-        self._has_gap |= isinstance(event, Gap)
         if self._is_table:
             self._follow_keys(event)
         if isinstance(event, SnapshotEnd):
-            # A handler that marks the end of a repair does not necessarily mark the end of its initial keys.
-            if self._is_table and not self._has_gap and len(self.handler.marked_codes) < MAX_MARKED_CODES:
-                self.handler.marked_codes.add(self.route.code)
             if not self.is_over:
                 marker = Content(SNAPSHOT | SNAPSHOT_END, b"", b"")
                 self._session.send_data(encode_message(Type.RESPONSE, self.route, marker))

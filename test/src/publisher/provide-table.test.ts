@@ -294,7 +294,7 @@ test('a subscription is stale while a reload fetches the rows again', async () =
   await system.advance(5000);
   assert.equal(plain.state, 'stale');
   await calls[1]!.replace([]);
-  await system.advance(100);
+  await system.advance(2000);
   assert.equal(plain.state, 'live');
 });
 

@@ -33,31 +33,29 @@ async function deploy(system: ScriptedCluster, nodes = NODES) {
   return { process, all, open, send };
 }
 
-for (const loadWait of ['0s', '3s']) {
-  for (const change of ['redeployment', 'handover', 'crash']) {
-    test(`all nodes have the same rows of an unmarked table after a ${change}, with loadWait ${loadWait}`, async () => {
-      const system = await started({ code: 1, keep: 'lastPerKey', loadWait });
-      const first = view(system, 'a');
-      let provider = await deploy(system);
-      for (const value of [1, 2, 3]) provider.send(`k${value}`, value);
-      await system.wait(10_000);
-      if (change === 'redeployment') provider.process.kill();
-      else if (change === 'handover') await system.stop('c');
-      else system.nodes.get('c')!.process.kill();
-      await system.wait(2500);
-      if (change === 'redeployment') provider = await deploy(system);
-      const second = view(system, 'b');
-      provider.send('k2');
-      provider.send('k3', 4);
-      await system.wait(10_000);
-      assert.deepEqual([...first(), ...second()], ['live 1,4', 'live 1,4']);
-    });
-  }
+for (const change of ['redeployment', 'handover', 'crash']) {
+  test(`all nodes have the same rows of a feed of changes after a ${change}`, async () => {
+    const system = await started({ code: 1, keep: 'lastPerKey', loadWait: '0s' });
+    const first = view(system, 'a');
+    let provider = await deploy(system);
+    for (const value of [1, 2, 3]) provider.send(`k${value}`, value);
+    await system.wait(10_000);
+    if (change === 'redeployment') provider.process.kill();
+    else if (change === 'handover') await system.stop('c');
+    else system.nodes.get('c')!.process.kill();
+    await system.wait(2500);
+    if (change === 'redeployment') provider = await deploy(system);
+    const second = view(system, 'b');
+    provider.send('k2');
+    provider.send('k3', 4);
+    await system.wait(10_000);
+    assert.deepEqual([...first(), ...second()], ['live 1,4', 'live 1,4']);
+  });
 }
 
 test('a cluster keeps the same rows as a single dispatcher when a new provider omits an unmarked key', async () => {
   for (const nodes of [['a'], NODES]) {
-    const system = new ScriptedCluster([{ code: 1, keep: 'lastPerKey' }], nodes.length === 1);
+    const system = new ScriptedCluster([{ code: 1, keep: 'lastPerKey', loadWait: '0s' }], nodes.length === 1);
     for (const node of nodes) await system.start(node);
     await system.wait(SETTLED);
     const first = view(system, 'a');
@@ -77,7 +75,7 @@ test('a cluster keeps the same rows as a single dispatcher when a new provider o
 });
 
 test('a late end of keys deletes the rows that the owner has inherited', async () => {
-  const system = await started({ code: 1, keep: 'lastPerKey' });
+  const system = await started({ code: 1, keep: 'lastPerKey', loadWait: '0s' });
   const first = view(system, 'a');
   const before = await deploy(system, ['c']);
   for (const value of [1, 2]) before.send(`k${value}`, value);

@@ -23,14 +23,15 @@ test('a link keeps a direct connection that took long to open, and still falls b
   await system.wait(SETTLED);
   const subscription = system.client('b').client.subscribe(1);
   const events = record(subscription);
+  const outages = () => events.filter((event, at) => event.startsWith('stale') && !events[at - 1]?.startsWith('stale'));
   await system.wait(60_000);
-  assert.equal(events.filter((event) => event.startsWith('stale')).length, 1);
+  assert.equal(outages().length, 1);
   assert.equal(subscription.state, 'live');
 
   delay = 1_000_000;
   system.network.break(direct.at(-1)!.wire!, 1);
   await system.wait(5000);
-  assert.equal(events.filter((event) => event.startsWith('stale')).length, 2);
+  assert.equal(outages().length, 2);
   assert.equal(subscription.state, 'live');
 });
 

@@ -150,7 +150,7 @@ test('the streams of a killed owner become stale once, and live only when a prov
 });
 
 test("a handover waits until a slow provider has processed the previous owner's messages", async () => {
-  const sim = await calm({});
+  const sim = await calm({ keep: { ring: 1000 } });
   const a = sim.nodes.get('a')!;
   for (const wire of sim.network.wires) {
     if (wire.dialler === a.process && wire.acceptor.name === 'provider') wire.toAcceptor.spike = 400;
@@ -171,7 +171,7 @@ test('a provider without SYNC support receives no SYNC and does not delay a hand
   );
   const types = new Set<unknown>();
   t.after(patch(ProviderSession, 'onControl', (_self, original, args) => types.add(args[0]) && original(...args)));
-  const sim = await calm({});
+  const sim = await calm({ keep: { ring: 1000 } });
   sim.stop(sim.nodes.get('a')!);
   await sim.world.run(sim.world.now + 10_000);
   await sim.converge();

@@ -57,7 +57,7 @@ class Watcher {
   /** Sequence number at which the latest gap ends. A gap precedes a snapshot that it lies within. */
   private gapEnd = 0;
   count = 0;
-  /** Number of gap events. `stale` counts the stale events. */
+  /** Number of gap events. `stale` counts the changes to that state. */
   gaps = 0;
   stale = 0;
   /** Number of gap events that report a new history. */
@@ -70,9 +70,11 @@ class Watcher {
     keepsAll: boolean,
     fail: (checker: string, what: string) => void,
   ) {
+    let before = '';
     subscription.on('status', ({ state }) => {
       this.marked = true;
-      if (state === 'stale') this.stale++;
+      if (state === 'stale' && before !== 'stale') this.stale++;
+      before = state;
     });
     subscription.on('accepted', ({ sequence }) => {
       this.joined = sequence;

@@ -153,6 +153,8 @@ function configurationOf(dice: Dice, addresses: readonly string[]): Configuratio
       requestWindow: dice.between(1, 4),
       linger: dice.pick([0, 0, 300, 1500]),
       keep: keepOf(dice),
+      // The handlers send only changes.
+      loadWait: 0,
       latestRate: dice.pick([2, 10]),
       limits: { maxStreams: 1000, maxSubscribers: 1000, maxParams: 1024, maxKept: 65_536 },
       onProbe: '',

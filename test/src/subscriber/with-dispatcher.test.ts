@@ -115,7 +115,7 @@ test('resubscribes after a dispatcher restart and reports the lost history', asy
   assert.equal(running.size, 1);
   respond(2);
   await dispatcher.settle();
-  assert.deepEqual(lines, ['live', '1', 'disconnected', 'live', 'gap 0 history lost', '2']);
+  assert.deepEqual(lines, ['live', '1', 'disconnected', 'stale', 'gap 0 history lost', 'stale', '2', 'live']);
 });
 
 test('handles subscribe, unsubscribe and subscribe in one tick with a real dispatcher', async () => {

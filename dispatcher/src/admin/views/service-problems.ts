@@ -3,18 +3,21 @@ import { ERROR_SHARE_ADVICE, type Errors, isFaulty } from '../../streams/outcome
 import type { Faults } from '../../streams/outcomes/outcomes.js';
 import { OVERLOAD_REMEDIES, overloadedProvider } from '../../streams/outcomes/overload.js';
 import type { Service } from '../../streams/services.js';
+import { loadWaitOf } from '../../streams/status/overdue-state.js';
+import { onlyAwaitsState } from '../../streams/status/state-wait.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { counted, exactText, shortName } from '../words.js';
 import type { Trouble } from './problems.js';
 import type { CodeRange } from './stream-problems.js';
 
-/** Time after which a live table that is still loading is listed, unless its `loadWait` is longer, in ms. */
+/** Time after which a load is a warning, unless its `loadWait` is longer, in ms. Until then, it may merely be slow. */
 const LOADING_AFTER = 60_000;
 /** Time for which a provider is named after its handler has thrown, in ms. */
 const NAMED_FOR = 60_000;
 
-type TableCondition = 'loading' | 'partial';
+/** `slow` and `loading` also apply to values. */
+type TableCondition = 'slow' | 'loading' | 'partial';
 
 /** A lasting condition of a service at one node. Nodes exchange this as JSON, with `since` as Unix time in ms or 0. */
 export interface ServiceFinding extends CodeRange, Faults {
@@ -24,6 +27,9 @@ export interface ServiceFinding extends CodeRange, Faults {
   tables: number;
   params: string;
   subscribers: number;
+  /** Whether the streams are values instead of tables, and why one of them is still loading, if that is known. */
+  isValue?: boolean | undefined;
+  reason?: string | undefined;
   /** Whether a built-in source serves the failing service. */
   hasSource?: boolean | undefined;
   /** Whether the latest unanswered request had no provider. */
@@ -53,6 +59,7 @@ export function addFindings(before: ServiceFinding | undefined, more: ServiceFin
   const sum = { ...before, since: Math.min(before.since, more.since), params: before.params || more.params };
   for (const name of summed) sum[name] += more[name];
   sum.lackedProvider ||= more.lackedProvider;
+  sum.reason ||= more.reason;
   sum.thrownBy ??= more.thrownBy;
   const [one, other] = [before.share, more.share];
   if (one && one.unit === other?.unit)
@@ -65,17 +72,18 @@ export function addFindings(before: ServiceFinding | undefined, more: ServiceFin
   return sum;
 }
 
-/** Finds the services whose requests keep failing, and those with incomplete tables. */
+/** Finds the services whose requests keep failing, and those with incomplete tables or values. */
 export async function findServiceProblems(
   { core, registry, sourceRunners }: AdminContext,
   at: Moment,
 ): Promise<ServiceFinding[]> {
   const found = new Map<string, ServiceFinding>();
   const add = (more: ServiceFinding) => found.set(keyOfFinding(more), addFindings(found.get(keyOfFinding(more)), more));
-  let hasTables = false;
+  let hasStates = false;
   await core.background.each(registry.allServices(), (service) => {
     const { definition, totals, streams } = service;
-    hasTables ||= streams > 0 && service.hasTables;
+    const mayWait = service.hasTables || totals.hasOverdueState || totals.streams.stale > 0;
+    hasStates ||= streams > 0 && mayWait;
     const queuedFor = overloadedProvider(service, at.now);
     if (queuedFor !== undefined) add({ ...findingOf(service, 'overloaded'), queuedFor: shortName(queuedFor) });
     const errors = totals.errorShare.exceeded(service, at.now);
@@ -102,21 +110,29 @@ export async function findServiceProblems(
     add({
       ...findingOf(stream.service, condition),
       ...(!stream.isNumberedElsewhere && { tables: 1, params: shortName(paramsText(stream.params)) }),
-      ...(condition === 'loading' && { since: dateOf(stream.completeness!.since, at) }),
+      ...(condition !== 'partial' && {
+        since: dateOf(stream.completeness!.since, at),
+        isValue: !stream.isTable,
+        reason: stream.completeness!.obstacle,
+      }),
       subscribers: stream.subscribers,
     });
     return undefined;
   };
-  if (hasTables) await core.background.each(registry.allStreams(), visit);
+  if (hasStates) await core.background.each(registry.allStreams(), visit);
   return [...found.values()];
 }
 
-/** A table that is not live has a problem of its own. */
+/** A stream that is stale for another reason has a problem of its own. */
 function conditionOf(stream: Stream, now: number): TableCondition | undefined {
-  if (!stream.isTable || stream.status !== 'live') return undefined;
-  const { isLoading, since } = stream.completeness!;
-  if (isLoading && now - since >= Math.max(LOADING_AFTER, stream.definition.loadWait ?? 0)) return 'loading';
-  return stream.history!.isIncomplete ? 'partial' : undefined;
+  const { completeness, isTable, status } = stream;
+  if (completeness === undefined || (status !== 'live' && !onlyAwaitsState(stream))) return undefined;
+  const { isLoading, since, obstacle, wait } = completeness;
+  // A quiet value that nobody has ever had misleads no reader.
+  const isAwaited = (isTable && isLoading) || (wait !== undefined && (obstacle !== '' || wait.isForAll));
+  if (isAwaited && now - since >= Math.max(LOADING_AFTER, loadWaitOf(stream))) return 'loading';
+  if (obstacle !== '' && now - since >= loadWaitOf(stream)) return 'slow';
+  return isTable && stream.history!.isIncomplete ? 'partial' : undefined;
 }
 
 /** Returns undefined for an overload, and for copies of tables that their owner does not report. */
@@ -127,21 +143,34 @@ export function serviceProblem(finding: ServiceFinding): Trouble | undefined {
   if (condition === 'failing') return { ...common, ...failingProblem(title, finding) };
   if (condition === 'errors') return { ...common, ...errorsProblem(title, finding.share!) };
   if (condition === 'overloaded' || tables === 0) return undefined;
-  const subject = tables === 1 ? `the table ${title} ${params}`.trimEnd() : `${counted(tables, 'table')} of ${title}`;
-  const [state, advice] = tableWords[condition];
+  const noun = finding.isValue ? 'value' : 'table';
+  const subject = tables === 1 ? `the ${noun} ${title} ${params}`.trimEnd() : `${counted(tables, noun)} of ${title}`;
+  const [state, advice] = tableWords[condition === 'slow' ? 'loading' : condition];
   const where = from === to ? `code == ${from}` : `code >= ${from} && code <= ${to}`;
-  const text = `${subject} ${tables === 1 ? 'is' : 'are'} ${state}`;
-  return { ...common, kind: 'incomplete', text, advice, where, command: `trunkline streams --where '${where}'` };
+  const text = `${subject} ${tables === 1 ? 'is' : 'are'} ${state}${finding.reason ? `, ${finding.reason}` : ''}`;
+  const command = `trunkline streams --where '${where}'`;
+  return {
+    ...common,
+    kind: 'incomplete',
+    text,
+    advice: finding.isValue ? VALUE_ADVICE : advice,
+    where,
+    command,
+    ...(condition === 'slow' && { severity: 'info' }),
+  };
 }
 
-const tableWords: Record<TableCondition, readonly [state: string, advice: string]> = {
+const VALUE_ADVICE =
+  "Check the provider's log, and that every call of its handler starts by sending the current value.";
+
+const tableWords: Record<'loading' | 'partial', readonly [state: string, advice: string]> = {
   loading: [
     'still loading',
     'Check the provider\'s log, and that its handler calls replace() or loaded() on every path. Set "deadline" to retry a load that hangs.',
   ],
   partial: [
     'incomplete, so new subscribers lack rows',
-    'Raise the number of keys in "keep", or "limits.maxKept", and reload the configuration. If they suffice, check memory.limit and "keep" at an upstream dispatcher.',
+    'Raise "limits.maxKept", or the number of keys in "keep" if it has one, and reload the configuration. If they suffice, check memory.limit and "keep" at an upstream dispatcher.',
   ],
 };
 

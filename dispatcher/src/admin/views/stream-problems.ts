@@ -3,7 +3,9 @@ import { hasOnlyCalls } from '../../streams/answers/call-rules.js';
 import { OVERLOAD_REMEDIES } from '../../streams/outcomes/overload.js';
 import { UNANSWERED_AFTER } from '../../streams/outcomes/request-progress.js';
 import type { Service } from '../../streams/services.js';
+import { overdueOf } from '../../streams/status/notices.js';
 import { SLOW_LINK } from '../../streams/status/source-health.js';
+import { onlyAwaitsState } from '../../streams/status/state-wait.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
@@ -129,7 +131,7 @@ function describe(
     // Long calls may be normal. If their callers give up, the service is listed as failing.
     const isSlow = affected.slowCalls === affected.counts.unanswered + affected.counts.unserved;
     return {
-      text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}${cause}`,
+      text: `${what}: no response${provider === '' ? '' : ` from ${provider}`}${cause}${first.reason === '' ? '' : `; ${first.reason}`}`,
       advice: queued === 0 ? advice : OVERLOAD_REMEDIES,
       ...(isSlow && { severity: 'info' }),
     };
@@ -189,7 +191,9 @@ class StreamGroup {
     for (const { definition } of this.services) {
       services.push({ name: shortName(definition.name), from: definition.from, to: definition.to });
     }
-    for (const [kind, { code, line, reason, isSourceStale, params, since }] of this.first) {
+    for (const [kind, stream] of this.first) {
+      const { code, line, isSourceStale, params, since } = stream;
+      const reason = stream.reason || (overdueOf(stream) ?? '');
       const shown = params === '' ? '' : shortName(paramsText(params));
       const source = runners?.hasSource(code) ? (runners.pauses.remaining(code) > 0 ? 'paused' : 'running') : undefined;
       first[kind] = { code, line, reason, isSourceStale, params: shown, since: dateOf(since, at), source };
@@ -239,7 +243,10 @@ export async function findStreamProblems(
   return { streams: [...groups.values()].map((group) => group.finish(at, sourceRunners)), lostProviders, ...counts };
 }
 
-function problemKindOf({ status, served, missing, since }: Stream, now: number): StreamProblemKind | undefined {
+/** A stream that waits for its state is listed with its service, and only once the wait is too long. */
+function problemKindOf(stream: Stream, now: number): StreamProblemKind | undefined {
+  const { status, served, missing, since } = stream;
+  if (onlyAwaitsState(stream)) return undefined;
   if (status === 'stale') return 'stale';
   if (!served || missing === 'NOT_PROVIDED') return 'unserved';
   return now - since >= UNANSWERED_AFTER ? 'unanswered' : undefined;

@@ -1,5 +1,6 @@
 import { array, counter, dateOf, integer, paramsText, text } from '../../core/columns.js';
 import { slotOf } from '../../core/lines.js';
+import { overdueOf } from '../../streams/status/notices.js';
 import { Stream } from '../../streams/stream.js';
 import type { List } from '../query/list.js';
 
@@ -14,7 +15,7 @@ export const streams = {
     since: integer('Time of the last status change, as Unix time in milliseconds.', ({ since }, at) =>
       dateOf(since, at),
     ),
-    reason: text('Reason why the stream is stale or pending.', reasonOf),
+    reason: text('Reason why the stream is stale, pending or still loading.', reasonOf),
     generation: integer(
       'Generation number of the upstream subscription that responded last.',
       ({ generation }) => generation,
@@ -53,7 +54,10 @@ export function ownerOf({ service: { placement: places }, code, params }: Stream
   return places === undefined ? self : (places.ownerOf(code, params) ?? '');
 }
 
-function reasonOf({ status, reason, served, missing }: Stream): string {
-  if (status !== 'pending') return reason;
+function reasonOf(stream: Stream): string {
+  const { status, reason, served, missing, completeness } = stream;
+  if (status !== 'pending') return reason || (completeness?.obstacle ?? '');
+  const overdue = overdueOf(stream);
+  if (overdue !== undefined) return overdue;
   return served && missing !== 'NOT_PROVIDED' ? 'not answered yet' : 'no provider';
 }

@@ -159,7 +159,8 @@ export class ValueAnswer extends SingleAnswer {
   /** Why a live stream has no value, unless its provider has sent none. */
   private get explanation(): string | undefined {
     if (this.hasGap) return 'responses were lost, or the service has more keys than "keep" and "limits.maxKept" allow';
-    if (this.isTable && this.phase === LoadPhase.LOADING) return this.loadingReason;
+    const isExplained = this.isTable || this.loadingReason !== LOADING_REASON;
+    if (isExplained && this.phase === LoadPhase.LOADING) return this.loadingReason;
     return this.isFiltered ? 'no response passes the filter of the request or role' : undefined;
   }
 }

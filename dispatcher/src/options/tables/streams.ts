@@ -33,19 +33,21 @@ export const overflows: readonly Overflow[] = ['dropOldest', 'latest', 'disconne
 /** Default of the service option `loadWait`, in ms. */
 export const LOAD_WAIT = 3000;
 
-/** Number of keys retained per stream when `"keep": "lastPerKey"` specifies no limit. */
-const LAST_PER_KEY = 10_000;
+/** The largest N of `{"lastPerKey": N}`. */
+export const MAX_LAST_PER_KEY = 1_000_000;
+/** `limits.maxKept` limits `"lastPerKey"`. This bound only keeps the keys within what a `Map` can hold. */
+export const ALL_KEYS = 8_000_000;
 
 const keep = either(
   '"none", "last", "lastPerKey", {"lastPerKey": NUMBER} or {"ring": NUMBER}',
-  `Responses to retain for late subscribers: \`"none"\`, \`"last"\`, \`"lastPerKey"\` (${LAST_PER_KEY} keys), \`{"lastPerKey": N}\`, or \`{"ring": N}\` for the last N responses. A relayed service [inherits](relay.md#inherited-options) it.`,
+  `Responses to retain for late subscribers: \`"none"\`, \`"last"\`, \`"lastPerKey"\` (up to \`limits.maxKept\`), \`{"lastPerKey": N}\`, or \`{"ring": N}\` for the last N responses. A relayed service [inherits](relay.md#inherited-options) it.`,
   choice(['none', 'last', 'lastPerKey']).convert(
-    (mode): Keep => (mode === 'lastPerKey' ? { mode, max: LAST_PER_KEY } : { mode }),
+    (mode): Keep => (mode === 'lastPerKey' ? { mode, max: ALL_KEYS } : { mode }),
   ),
   section('', {
     lastPerKey: integer(
       1,
-      1_000_000,
+      MAX_LAST_PER_KEY,
       'Retains the last response per key, for at most this number of keys. The least recently updated key is evicted first.',
     ),
     ring: integer(1, 1_000_000, 'Number of recent responses to retain for late subscribers.'),
@@ -168,7 +170,7 @@ export const serviceOptions = {
     .default('0s')
     .convert(unlessZero),
   loadWait: durationOrZero(
-    'How long a table waits for the keys of a `provide` handler that is not known to [mark their end](inferred-tables.md#complete-state). Use `"0s"` for a provider that sends only changes.',
+    'How long a handler may take to send its value or [complete its table](provider-reference.md#current-state) before a warning is logged. `"0s"` declares that it sends only changes, so that subscribers wait for no state.',
   )
     .default('3s')
     .convert((ms) => (ms === LOAD_WAIT ? undefined : ms)),

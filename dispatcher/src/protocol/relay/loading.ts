@@ -1,6 +1,7 @@
 // How the completeness of a relayed stream follows the upstream dispatcher (PROTOCOL.md §31). If that dispatcher
-// does not retain the state that is needed here, it counts as a provider that is not known to mark its keys.
+// does not retain the state that is needed here, it counts as a provider, whose marker it passes on.
 import { LoadPhase, type payload } from '@trunkline/proto/internal';
+import { awaitState } from '../../streams/status/state-wait.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { RelayRequest } from './relay-request.js';
 
@@ -12,8 +13,11 @@ export function beginLoad(request: RelayRequest, accepted: payload.KeyedAccepted
   request.takesLoad = loading === true && (table === true || !stream.isTable);
   request.isLoadedBySnapshot =
     !request.takesLoad && (isPartial || (resumed && stream.completeness?.isLoading === false));
+  if (stream.completeness !== undefined) stream.completeness.relaysChanges = accepted.state !== true;
   if (request.takesLoad) followLoad(request, LoadPhase.LOADING);
   else stream.completeness?.begin(upstream);
+  // The upstream status says nothing about the copy here, which is outdated until the snapshot has arrived.
+  if (request.takesLoad) awaitState(stream, upstream);
 }
 
 /** Called when the snapshot has arrived, or after ACCEPTED if there is none. */

@@ -370,6 +370,7 @@ export class Relay implements RelayPort {
       if (status?.restart) request.restarted(readU53(batch, at + OFFSET.sequence));
       if (status?.report) {
         streamOf(upstream).source?.heard(session.lastReceived, status.accepts ? undefined : upstream);
+        if (!status.accepts) streamOf(upstream).completeness?.confirmValue(upstream);
         forwardLiveReport(streamOf(upstream), status.accepts === true);
       } else if (status !== undefined) this.status(session, request, status);
     } else if (type === Type.GAP) {
@@ -451,7 +452,6 @@ export class Relay implements RelayPort {
     const isAlsoDown = answer.status === 'stale' && joined > 0 && stream.failover?.keepsOutage === true;
     if ((isAlsoDown || request.isUnrelatedAndStale(answer)) && stream.failover?.skip(upstream)) return;
     stream.failover?.choose(upstream);
-    if (!answer.state) stream.source?.expectNoState();
     const isNew = stream.status === 'pending';
     const kind = answer.call === true ? 'call' : answer.events === true ? 'events' : undefined;
     if (kind !== stream.state.relayedKind) stream.ensureState().relayedKind = kind;

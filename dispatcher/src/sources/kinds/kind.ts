@@ -47,6 +47,8 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
       /** Set for a service with `once` and `cache`. */
       readonly isCached?: true;
       readonly perUser?: true;
+      /** The `loadWait` of a running command, in ms, unless it is the default. */
+      readonly loadWait?: number;
     } & (Kind extends {
         readonly source: object;
       }

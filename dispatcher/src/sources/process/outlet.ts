@@ -1,5 +1,6 @@
-import { type payload, TrunklineError } from '@trunkline/proto/internal';
+import { HEADER_BYTES, type payload, TrunklineError } from '@trunkline/proto/internal';
 import type { EndOptions, Subscription } from '@trunkline/publisher';
+import { serviceOptions } from '../../options/tables/streams.js';
 import type { SourceServiceDefinition } from '../definitions.js';
 import { LoadReporter } from './load-reporter.js';
 
@@ -11,13 +12,20 @@ export type Values = ReadonlyMap<string, string>;
 
 const NOBODY = [0, 0];
 
-/** Maximum number of keys whose newest event waits for flow-control credit. */
+const sizeOf = (key: string, body = ''): number => HEADER_BYTES + key.length + body.length;
+
+/** Number of keys whose newest event may always wait for flow-control credit. A table allows more. */
 const MAX_WAITING_EVENTS = 10_000;
 
+type Retaining = Pick<SourceServiceDefinition, 'retention'>;
+
+const maxKeptOf = ({ retention }: Retaining): number =>
+  serviceOptions.limits.read(retention?.maxKept === undefined ? {} : { maxKept: retention.maxKept as string }).maxKept;
+
 /** Returns an upper bound for the number of keys that the dispatcher retains, or 0 if the service is no table. */
-export function maxKeysOf({ retention }: Pick<SourceServiceDefinition, 'retention'>): number {
-  const keep = retention?.keep;
-  if (keep === 'lastPerKey') return MAX_WAITING_EVENTS;
+export function maxKeysOf(service: Retaining): number {
+  const keep = service.retention?.keep;
+  if (keep === 'lastPerKey') return Math.ceil(maxKeptOf(service) / HEADER_BYTES);
   const { lastPerKey = 0 } = Object(keep) as { lastPerKey?: number };
   return lastPerKey;
 }
@@ -39,6 +47,9 @@ export class Outlet {
   /** The responses that wait for credit, by key. Undefined stands for a removal. */
   private readonly waiting = new Map<string, string | undefined>();
   private readonly maxWaiting: number;
+  /** The size of the events that wait for credit, in characters, and its limit. */
+  private waitingSize = 0;
+  private readonly maxWaitingSize: number;
   private readonly isOnce: boolean;
   private readonly isUnrepeatable: boolean;
   isBlocked = false;
@@ -79,6 +90,7 @@ export class Outlet {
   ) {
     // A table that is replaced needs room for the tombstones of its old keys and for its new keys.
     this.maxWaiting = Math.max(MAX_WAITING_EVENTS, 2 * maxKeysOf(service));
+    this.maxWaitingSize = service.retention?.keep === 'lastPerKey' ? 2 * maxKeptOf(service) : Number.POSITIVE_INFINITY;
     this.isOnce = 'once' in service && service.once === true;
     this.isUnrepeatable = this.isOnce && service.retry === false;
     this.load = new LoadReporter(subscription, () => this.isBlocked);
@@ -138,6 +150,7 @@ export class Outlet {
     this.reportAnswer();
     this.isOutdated = false;
     waiting.clear();
+    this.waitingSize = 0;
     for (const key of sent.keys()) if (key !== '' && !values.has(key)) waiting.set(key, undefined);
     for (const [key, body] of values) if (sent.get(key) !== body) waiting.set(key, body);
     // The first row ends the outage, while the others are still outdated.
@@ -182,9 +195,22 @@ export class Outlet {
       if (result === 'rejected') this.load.gap();
       return;
     }
-    if (waiting.delete(key) || waiting.size >= this.maxWaiting) this.owesGap = true;
-    if (waiting.size < this.maxWaiting) waiting.set(key, body);
+    if (waiting.has(key)) {
+      this.owesGap = true;
+      this.waitingSize -= sizeOf(key, waiting.get(key));
+      waiting.delete(key);
+    }
+    if (this.isFull) this.owesGap = true;
+    else {
+      waiting.set(key, body);
+      this.waitingSize += sizeOf(key, body);
+    }
     this.block(false);
+  }
+
+  private get isFull(): boolean {
+    const { size } = this.waiting;
+    return size >= this.maxWaiting || (size >= MAX_WAITING_EVENTS && this.waitingSize >= this.maxWaitingSize);
   }
 
   /** Reports the reason why the source is unavailable, or with undefined, that the source is available. */
@@ -231,6 +257,8 @@ export class Outlet {
       for (const [key, body] of waiting) {
         if (this.respond(key, body, isState) === 'no credit') break;
         waiting.delete(key);
+        // The rows of a state were not counted.
+        this.waitingSize = waiting.size === 0 ? 0 : Math.max(0, this.waitingSize - sizeOf(key, body));
       }
     }
     if (waiting.size > 0) this.block(isState);

@@ -6,9 +6,9 @@ import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
 import { retainsState, servesEvents } from '../status/continuity.js';
 import { expectFirstEvent } from '../status/event-runs.js';
-import { acceptedStatus, reportsSilence } from '../status/stream-status.js';
+import { expectsState, isReturning } from '../status/state-wait.js';
+import { acceptedStatus, announceCaughtUp, reportsSilence } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
-import { sendsOnlyChanges } from '../undeclared/inference.js';
 import { NOWHERE } from './announcements.js';
 import { handlerLossAt } from './handler-failures.js';
 import { type Joining, needsOnlyResult, type Start } from './joining.js';
@@ -63,11 +63,23 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   });
   const base = baseOf(member, start, isResuming(resumption));
   const joining = { member, request, start, resumption, source, isPartial: isPartial(member, resumption, source) };
+  const isOutdated = stream.kind.outdatesReader(joining);
+  if (isOutdated) stream.completeness!.ensureWait().add(member);
   sendAccepted(joining, epoch, copy);
   if (resumption.kind === 'lost' && resumption.loss !== undefined) sendLoss(member, request, resumption.loss);
   if (hasUnknownGap(joining) || stream.needsGap(joining)) sendHistoryGap(member, request, NOWHERE);
   if (returnsWithGap(joining)) expectFirstEvent(stream);
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
+  if (isOutdated) stream.completeness!.reviewObstacle();
+  else if (isBehind(joining)) announceCaughtUp(member);
+}
+
+/** Whether the snapshot replaces a state that a client holds. Tables and dispatchers wait for its end themselves. */
+function isBehind(joining: Joining): boolean {
+  const { member, start, resumption, source } = joining;
+  const { stream } = member.lane;
+  if (start.from !== AFTER || source === undefined || member.peer.isDownstream || !isReturning(joining)) return false;
+  return retainsState(stream) && !isReadAsCall(stream) && resumption.after < stream.sequence;
 }
 
 /**
@@ -104,8 +116,8 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
   const { lane, counter, takesAnswers } = member;
   const { stream } = lane;
   const { kind } = resumption;
-  const { status, reason, source: bySource } = acceptedStatus(member);
   const skipMode = skipModeOf(member);
+  const { status, reason, source: bySource } = acceptedStatus(member, isBehind(joining));
   const accepted = payload.writeAccepted({
     request,
     epoch,
@@ -127,7 +139,7 @@ function sendAccepted(joining: Joining, epoch: Uint8Array, copy: Uint8Array = NO
     silent: reportsSilence(member),
     skips: skipMode !== SkipMode.NEVER,
     quiet: skipMode === SkipMode.QUIET,
-    state: member.isRelay && !isNode(member) && retainsState(stream) && !sendsOnlyChanges(stream),
+    state: member.isRelay && expectsState(stream),
   });
   const { code, generation, sequence } = stream;
   member.sendAnswer({ type: Type.ACCEPTED, code, line: lane.line, generation, sequence }, accepted);

@@ -42,6 +42,8 @@ export interface StreamKind {
 
   /** Whether the subscriber needs a gap beyond the losses that sequence numbers and retained responses show. */
   needsGap(joining: Joining): boolean;
+  /** Whether the subscriber may hold a state that the stream cannot replace or confirm yet, and so is stale until then. */
+  outdatesReader(joining: Joining): boolean;
 
   // ---- A subscriber is late ----
 

@@ -44,6 +44,8 @@ export const provided: StreamKind = {
 
   holdsState: () => false,
 
+  outdatesReader: () => false,
+
   mayYield: () => true,
 
   yieldsMemory: () => true,

@@ -1,6 +1,7 @@
 import { assignProviders } from '../assignment.js';
 import { returnsToEmptyStream } from '../delivery/joining.js';
 import { beginPush } from '../pushed.js';
+import { expectsState, isReturning } from '../status/state-wait.js';
 import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
 import { PushState } from './state.js';
@@ -19,4 +20,12 @@ export const push: StreamKind = {
   needsGap: returnsToEmptyStream,
 
   holdsState: ({ history }) => history?.isState === true,
+
+  /** Nobody repeats a value that the dispatcher has lost. A reader that has never had one is not wrong without it. */
+  outdatesReader(joining) {
+    const { stream } = joining.member.lane;
+    if (!isReturning(joining) || !expectsState(stream) || stream.completeness!.isCurrent) return false;
+    const { sequence } = joining.start;
+    return (sequence > 0 && stream.cluster?.startsTerm(sequence) !== true) || stream.completeness!.wait !== undefined;
+  },
 };

@@ -1,24 +1,31 @@
 import { LoadPhase } from '@trunkline/proto/internal';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { isReadAsCall } from '../answers/call-rules.js';
 import { announceLoad, relaysOf } from '../delivery/announcements.js';
+import { warnOnce } from '../provider-choice.js';
 import { outdateKeys, retainsState } from '../status/continuity.js';
+import { loadWaitOf, mayBeSlowCall, overdueReason, reportOverdue, SILENT_SOURCE } from '../status/overdue-state.js';
 import { refetch } from '../status/source-health.js';
+import { expectsState, StateWait, sendsOnlyChanges } from '../status/state-wait.js';
 import type { Stream } from '../stream.js';
-import { type InferenceEvents, InferredLoad, SETTLED_AFTER, sendsOnlyChanges } from '../undeclared/inference.js';
-import { Load } from './load.js';
-import { initialStateLoaded, lastStateLoaded, OutdatedKeys } from './outdated-keys.js';
+import { Load, type LoadEvents } from './load.js';
+import { initialStateLoaded, lastStateLoaded, OutdatedKeys, SETTLED_AFTER } from './outdated-keys.js';
 
 /**
  * Time in which a provider may repair a loss before the stream is requested again, in ms. It doubles with each refetch.
  */
 const REFETCH_AFTER = 1000;
 const MAX_REFETCH_AFTER = 30_000;
+/** Minimum interval for checking whether a provider that owes its state is available again, in ms. */
+const MIN_POLL = 100;
 
 const ROWS_NOT_KEPT =
   '"loadWait": "0s" does not apply to provideTable, so a move by "failoverAfter" deletes the rows that the next replace() omits: if the feed sends only changes, use provide instead';
 
 const NO_LOADS: readonly Load[] = [];
+/** The upstream subscriptions whose request has been unanswered for `loadWait`. */
+const unanswered = new WeakSet<Upstream>();
 
 const isAsking = ({ state }: Upstream): boolean => state === 'queued' || state === 'requested';
 
@@ -26,20 +33,24 @@ const isAsking = ({ state }: Upstream): boolean => state === 'queued' || state =
  * Combines the loads of a stream's providers, and tells subscribers whether its retained state is complete (PROTOCOL.md
  * §31). The state is incomplete from the start of a run and after a loss, until every provider has sent all of it.
  */
-export class Completeness implements InferenceEvents {
+export class Completeness implements LoadEvents {
   /** The phase that was last reported to subscribers. */
   phase: number = LoadPhase.LOADING;
-  /** Why a table cannot finish loading, as last reported to subscribers, or an empty string. */
+  /** Why the state cannot finish loading, as last reported to subscribers, or an empty string. */
   obstacle = '';
   /** Whether the state has been complete before, so that the retained responses are an earlier, whole state. */
   wasComplete = false;
-  wasMarked = false;
+  private wasMarked = false;
+  /** Whether an upstream dispatcher has reported that a new run sends it no state. */
+  relaysChanges = false;
+  /** Exists while readers may hold an earlier state. */
+  wait: StateWait | undefined = undefined;
   /** Whether responses were lost at the provider, or by leaving it during an outage, since the state was last complete. */
   hasLoss = false;
   /**
    * - `owed`: the state needs a load that has not finished, and may not have begun.
    * - `refetching`: the same, after this dispatcher has cancelled a working subscription to get that load.
-   * - `assumed`: the last load has ended with a wait.
+   * - `assumed`: a provider has no state to send, or a source's own wait has ended its load.
    * - `loaded`: every provider has reported the end of its load.
    */
   private state: 'owed' | 'refetching' | 'assumed' | 'loaded' = 'owed';
@@ -62,6 +73,19 @@ export class Completeness implements InferenceEvents {
   /** Whether the keys that a provider has not sent again are about to be deleted. */
   get isDeletingKeys(): boolean {
     return this.outdatedKeys?.isWaiting === true;
+  }
+
+  /** Whether the state of the current run has arrived or been confirmed. A source's silence says nothing about a value. */
+  get isCurrent(): boolean {
+    const { phase, stream } = this;
+    if (stream.service.definition.push && !stream.isTable) return stream.history?.hasValues === true;
+    if (phase === LoadPhase.COMPLETE || (phase === LoadPhase.ASSUMED && stream.isTable)) return true;
+    return this.loads.some(({ isConfirmed }) => isConfirmed);
+  }
+
+  ensureWait(): StateWait {
+    this.wait ??= new StateWait(this.stream);
+    return this.wait;
   }
 
   ensureOutdatedKeys(): OutdatedKeys {
@@ -87,15 +111,11 @@ export class Completeness implements InferenceEvents {
     return this.loads.find((load) => load.upstream === upstream);
   }
 
-  /** @param isReported Whether the provider is certain to report the end of the load, so that nothing is inferred. */
-  private ensure(upstream: Upstream, isReported = upstream.servedBy === 'table'): Load {
+  private ensure(upstream: Upstream): Load {
     if (!this.isOwed) this.state = 'owed';
     const before = this.find(upstream);
-    if (before !== undefined) {
-      if (!(isReported && before instanceof InferredLoad)) return before;
-      this.remove(before);
-    }
-    const load = new (isReported ? Load : InferredLoad)(this.stream, upstream, this);
+    if (before !== undefined) return before;
+    const load = new Load(this.stream, upstream, this);
     this.loads = [...this.loads, load];
     return load;
   }
@@ -113,9 +133,67 @@ export class Completeness implements InferenceEvents {
 
   /** Called when a provider's handler starts, or when an upstream dispatcher reports that it has. */
   begin(upstream: Upstream): void {
-    this.hasLoss ||= upstream.servedBy === 'handler' && this.hasMissedChanges;
-    this.ensure(upstream).start();
+    const { servedBy } = upstream;
+    this.hasLoss ||= (servedBy === 'handler' || servedBy === 'table') && this.hasMissedChanges;
+    this.relaysChanges &&= servedBy === 'dispatcher';
+    this.start(this.ensure(upstream));
+  }
+
+  private start(load: Load, obstacle = ''): void {
+    load.start();
+    load.obstacle = obstacle;
+    this.time(load);
     this.review();
+  }
+
+  /** A provider that has announced its load has a wait of its own, or is sending rows that it has. */
+  private time(load: Load): void {
+    const { servedBy } = load.upstream;
+    if (load.isRelayed || servedBy === 'runner' || servedBy === 'table') return;
+    if (this.isFeed) load.wait(0);
+    else if (!load.isAnnounced) load.wait(loadWaitOf(this.stream));
+  }
+
+  /** Whether a declaration, here or at an upstream dispatcher, says that no state will come. */
+  private get isFeed(): boolean {
+    const { stream } = this;
+    return sendsOnlyChanges(stream) || (stream.isTable && stream.service.relaysEvents(stream.code));
+  }
+
+  /** Whether only the provider can end a load. Other streams have no state for which a reader should keep waiting. */
+  private get needsReport(): boolean {
+    const { stream } = this;
+    return !this.isFeed && (stream.isTable || (retainsState(stream) && !isReadAsCall(stream)));
+  }
+
+  waitExpired(load: Load, isAvailable: boolean): void {
+    const { stream, needsReport } = this;
+    if (!isAvailable || (needsReport && mayBeSlowCall(stream))) load.wait(Math.max(loadWaitOf(stream), MIN_POLL));
+    else if (!needsReport) this.assume(load);
+    else {
+      reportOverdue(stream, load.upstream);
+      load.obstacle = overdueReason(stream);
+      this.reviewObstacle();
+    }
+  }
+
+  /** Called each time that a request is repeated. A handler that waits for its first change has not accepted it. */
+  requestUnanswered(upstream: Upstream): void {
+    const { stream } = this;
+    if (upstream.servedBy !== 'handler' || !expectsState(stream) || mayBeSlowCall(stream)) return;
+    if (unanswered.has(upstream) || stream.core.now() - upstream.startedAt < loadWaitOf(stream)) return;
+    unanswered.add(upstream);
+    reportOverdue(stream, upstream);
+    if (!stream.hasLiveUpstream) this.invalidate();
+    if (stream.status === 'stale' && !stream.hasLiveUpstream) this.ensureWait().isForAll = true;
+    this.reviewObstacle();
+    this.wait?.announce();
+    stream.reviewNotice();
+  }
+
+  /** Applies a reload's `loadWait` to the loads in progress. */
+  retime(): void {
+    for (const load of this.loads) this.time(load);
   }
 
   /** Whether `failoverAfter` has cancelled a provider that would have brought the retained state up to date. */
@@ -126,27 +204,25 @@ export class Completeness implements InferenceEvents {
 
   /** Handles a LOAD message. */
   report(upstream: Upstream, phase: number, obstacle = ''): void {
-    if (phase === LoadPhase.DECLARED) this.declare(upstream);
+    if (phase === LoadPhase.DECLARED) this.checkDeclaration();
     if (phase === LoadPhase.LOADING || phase === LoadPhase.DECLARED) {
-      const load = this.ensure(upstream, upstream.servedBy !== 'handler');
-      if (load instanceof InferredLoad) load.announced();
-      load.obstacle = obstacle;
-      load.start();
-      this.review();
+      const load = this.ensure(upstream);
+      // The SDKs of 1.5 announce a handler's load if an earlier call has sent the marker, which promises nothing.
+      const isKnownToMark = upstream.servedBy === 'handler' && upstream.provider.session?.peerHas('overdue') !== true;
+      load.isAnnounced = !isKnownToMark;
+      this.start(load, obstacle);
       return;
     }
     const load = this.find(upstream);
     if (load === undefined) return;
     if (phase === LoadPhase.COMPLETE) this.finish(load);
     else if (phase === LoadPhase.ASSUMED) this.assume(load);
-    else if (phase === LoadPhase.RETURNED && load instanceof InferredLoad) load.returned();
   }
 
-  private declare(upstream: Upstream): void {
-    const { service } = this.stream;
-    upstream.declareTable();
-    if (service.definition.failoverAfter !== undefined && service.definition.loadWait === 0)
-      service.markings.advise(this.stream, ROWS_NOT_KEPT);
+  private checkDeclaration(): void {
+    const { stream } = this;
+    if (stream.service.definition.failoverAfter !== undefined && sendsOnlyChanges(stream))
+      warnOnce(stream.service, stream, ROWS_NOT_KEPT, { handler: undefined });
   }
 
   /** Handles the end-of-keys marker. */
@@ -154,15 +230,15 @@ export class Completeness implements InferenceEvents {
     const load = this.find(upstream);
     if (load?.mark(this.hasLoss) === false) return;
     this.wasMarked = true;
-    const isReported = load !== undefined && !(load instanceof InferredLoad);
-    initialStateLoaded(this.stream, isReported ? 0 : SETTLED_AFTER);
+    initialStateLoaded(this.stream, load?.isAnnounced ? 0 : SETTLED_AFTER);
     if (load?.isRelayed === false) this.finish(load);
   }
 
   /** Called after responses have been retained. Except in a table, they complete the state. */
   received(): void {
     if (this.stream.history?.isIncomplete) this.watchRoom();
-    if (this.phase === LoadPhase.COMPLETE || this.stream.isTable || this.stream.status === 'pending') return;
+    if (this.phase === LoadPhase.COMPLETE && this.wait === undefined) return;
+    if (this.stream.isTable || this.stream.status === 'pending') return;
     for (const load of this.loads) if (!load.isRelayed) this.finish(load);
     this.review();
   }
@@ -173,6 +249,7 @@ export class Completeness implements InferenceEvents {
     if (!this.isLoading || !stream.isTable || stream.upstreams.length > 1) return;
     const load = this.find(upstream);
     if (!(load?.isCompletedByEnd(isFinal) ?? this.isDeletingKeys)) return;
+    if (load?.isAnnounced === false && sendsOnlyChanges(stream)) return;
     lastStateLoaded(stream);
     // The state is not complete before the final response has been delivered.
     if (isFinal) this.hasLoss = false;
@@ -195,7 +272,7 @@ export class Completeness implements InferenceEvents {
     report();
     // A built-in source repairs its state as far as its upstream allows. A new request would only repeat the gap.
     if (upstream.servedBy === 'runner') {
-      load.start();
+      this.start(load);
       return;
     }
     this.hasLoss = true;
@@ -222,7 +299,7 @@ export class Completeness implements InferenceEvents {
     refetch(this.stream, upstream, 'fetching the state again after a loss');
   }
 
-  assume(load: Load): void {
+  private assume(load: Load): void {
     load.assume();
     this.settle();
     if (this.stream.isTable) this.stream.source?.tableLoaded(load.upstream);
@@ -252,17 +329,27 @@ export class Completeness implements InferenceEvents {
     this.review();
   }
 
-  finish(load: Load): void {
+  private finish(load: Load): void {
     if (this.stream.isTable) load.upstream.stopDeadline();
     this.remove(load);
     this.settle();
     if (this.stream.isTable) this.stream.source?.tableLoaded(load.upstream);
   }
 
-  /** Called when a provider reports that the retained value is current. The keys of a table need a load. */
+  /**
+   * Called for a `live()` that does not answer the request, and so states that the value is current. The keys of a table
+   * need a load.
+   */
   confirmValue(upstream: Upstream): void {
+    const { stream } = this;
     const load = this.find(upstream);
-    if (!this.stream.isTable && load?.phase === 'loading' && !load.isRelayed) this.finish(load);
+    if (load?.phase !== 'loading' || stream.isTable || !retainsState(stream)) return;
+    // An upstream dispatcher that has no value cannot complete the one that is retained here.
+    if (stream.history!.hasValues && (!load.isRelayed || this.wait?.isForAll)) this.finish(load);
+    else {
+      load.isConfirmed = true;
+      this.reviewWait();
+    }
   }
 
   /** Completes the state unless a provider still owes a part of it. */
@@ -288,14 +375,25 @@ export class Completeness implements InferenceEvents {
     const { stream } = this;
     const isLoading = this.isOwed || stream.history?.needsResync === true || this.isDeletingKeys;
     const phase = isLoading ? LoadPhase.LOADING : this.state === 'assumed' ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
-    if (phase === this.phase) {
-      this.reviewObstacle();
-      return;
-    }
+    if (phase !== this.phase) this.enter(phase);
+    this.reviewWait();
+    this.reviewObstacle();
+  }
+
+  /** The subscribers become live behind the responses that have ended the wait. */
+  private reviewWait(): void {
+    const { wait, stream } = this;
+    if (wait === undefined || (!this.isCurrent && expectsState(stream))) return;
+    this.wait = undefined;
+    wait.announce();
+  }
+
+  private enter(phase: number): void {
+    const { stream } = this;
     this.phase = phase;
     this.since = stream.core.roughNow();
     this.obstacle = this.findObstacle();
-    if (!isLoading) {
+    if (!this.isLoading) {
       this.wasComplete = true;
       this.hasLoss = false;
     }
@@ -309,27 +407,40 @@ export class Completeness implements InferenceEvents {
     if (obstacle === this.obstacle) return;
     this.obstacle = obstacle;
     announceLoad(this.stream, this.phase);
+    this.wait?.announce();
   }
 
   private findObstacle(): string {
-    if (!this.isLoading || !this.stream.isTable) return '';
-    const { upstreams, source } = this.stream;
+    if (!this.isLoading) return this.explainSilence();
+    const { upstreams, source, isTable } = this.stream;
     for (const upstream of upstreams) {
       const load = this.find(upstream);
       const isAwaited = load === undefined ? isAsking(upstream) : load.phase !== 'assumed';
       if (!isAwaited) continue;
       const isSilent = upstream.state === 'stale' || upstream.provider.busy;
       const outage = isSilent ? 'provider silent' : source?.reportOf(upstream);
-      if (outage !== undefined && upstreams.length > 1) return `waiting for the rows of a stale provider: ${outage}`;
+      if (outage !== undefined && isTable && upstreams.length > 1)
+        return `waiting for the rows of a stale provider: ${outage}`;
       if (load?.obstacle) return load.obstacle;
+      if (load === undefined && unanswered.has(upstream)) return overdueReason(this.stream);
     }
     return '';
+  }
+
+  /** Only a source's own wait leaves a value assumed while readers hold an earlier one. */
+  private explainSilence(): string {
+    const { stream, wait, phase } = this;
+    if (wait === undefined || phase !== LoadPhase.ASSUMED || this.isCurrent || !expectsState(stream)) return '';
+    if (this.obstacle !== SILENT_SOURCE && stream.firstUpstream !== undefined)
+      reportOverdue(stream, stream.firstUpstream, SILENT_SOURCE);
+    return SILENT_SOURCE;
   }
 
   close(): void {
     this.outdatedKeys?.stop();
     for (const load of this.loads) load.close();
     this.loads = NO_LOADS;
+    this.wait = undefined;
   }
 }
 

@@ -9,6 +9,9 @@ import { RetainedResponse } from './retained-response.js';
 
 /** Heap size of a retained response's objects, in bytes. */
 export const RESPONSE_OVERHEAD = 256;
+/** V8 keeps a typed array up to this size on its heap. A larger one takes `NATIVE_OVERHEAD` bytes that it does not report. */
+export const MAX_ON_HEAP = 64;
+export const NATIVE_OVERHEAD = 176;
 /** Maximum number of responses that `newestValue` examines. A longer search needs the time slices of a snapshot. */
 const MAX_EXAMINED = 32;
 

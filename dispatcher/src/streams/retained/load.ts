@@ -9,7 +9,7 @@ export const LOADING_REASON = 'waiting for the current state';
 
 /**
  * - `loading`: the provider is sending its state.
- * - `assumed`: a wait has expired, here or upstream. The end-of-keys marker may still arrive.
+ * - `assumed`: the provider has no state to send, or a source's own wait has expired. The marker may still arrive.
  * - `lost`: the provider has reported a loss, and may send its state again.
  * - `torn`: it has reported a loss in the middle of its state, so a marker would not be true.
  * - `refetching`: a new request replaces the upstream subscription.
@@ -30,28 +30,31 @@ const transitions: Record<Phase, Partial<Record<Event, Phase>>> = {
 export interface LoadEvents {
   /** The provider has reported a loss, and has not sent its state again. */
   refetch(load: Load): void;
+  /** The time that `wait` has given the provider is over. */
+  waitExpired(load: Load, isAvailable: boolean): void;
 }
 
 interface LoadingStream extends RetainingStream {
   readonly source: { isDown(upstream: Upstream): boolean } | undefined;
 }
 
-/**
- * The transfer of the whole state from one upstream subscription (PROTOCOL.md §31). Only the provider's reports end it.
- * `InferredLoad` extends it for providers that may report nothing.
- */
+/** The transfer of the whole state from one upstream subscription (PROTOCOL.md §31). */
 export class Load implements TimerOwner {
   phase: Phase = 'loading';
   /** Why the load cannot finish, as found here or by an upstream dispatcher. */
   obstacle = '';
+  /** Whether the provider has promised to report the end of the load. */
+  isAnnounced = false;
+  /** Whether the provider has confirmed a value that the stream does not retain. */
+  isConfirmed = false;
   /** The stream's sequence number when the state began, or was lost. */
-  protected after = 0;
+  private after = 0;
   /** Whether a marker has followed the last loss without repairing it. The source may then be available again. */
   private hasIgnoredMark = false;
   private readonly timer = new Timer(this);
 
   constructor(
-    protected readonly stream: LoadingStream,
+    private readonly stream: LoadingStream,
     readonly upstream: Upstream,
     private readonly events: LoadEvents,
   ) {}
@@ -67,10 +70,10 @@ export class Load implements TimerOwner {
 
   /** Whether an upstream dispatcher has announced the load. It then repairs losses, and reports the end with LOAD. */
   get isRelayed(): boolean {
-    return this.upstream.provider.relay !== undefined;
+    return this.isAnnounced && this.upstream.provider.relay !== undefined;
   }
 
-  protected get isSourceDown(): boolean {
+  private get isSourceDown(): boolean {
     return this.stream.source?.isDown(this.upstream) === true;
   }
 
@@ -84,7 +87,13 @@ export class Load implements TimerOwner {
   }
 
   start(): void {
+    this.obstacle = '';
+    this.isConfirmed = false;
     this.apply('start');
+  }
+
+  wait(ms: number): void {
+    if (this.phase === 'loading') this.schedule(ms);
   }
 
   assume(): void {
@@ -113,7 +122,7 @@ export class Load implements TimerOwner {
     if (this.phase === 'torn') return false;
     if (this.hasResponses) return true;
     // A last value cannot be deleted, so only a response repairs it.
-    if (!isTable) return this.phase !== 'lost' && !hasLoss;
+    if (!isTable) return this.phase !== 'lost' && !hasLoss && !(history?.isState && history.hasValues);
     if (this.phase !== 'lost') return true;
     // A marker directly after a gap may refer to the responses before the gap, so it must neither delete a key nor end
     // an outage. A new request then decides whether the table is empty.
@@ -125,12 +134,14 @@ export class Load implements TimerOwner {
     return this.phase === 'loading' && (isFinal || this.hasResponses) && this.upstream.provider.relay === undefined;
   }
 
-  protected schedule(ms: number): void {
+  private schedule(ms: number): void {
     this.stream.core.context.timers.start(this.timer, ms);
   }
 
   onTimer(): void {
-    if (this.upstream.state !== 'live' || (this.isSourceDown && !this.hasIgnoredMark)) this.schedule(REPAIR_POLL);
+    const isLive = this.upstream.state === 'live';
+    if (!this.isBroken) this.events.waitExpired(this, isLive && !this.isSourceDown);
+    else if (!isLive || (this.isSourceDown && !this.hasIgnoredMark)) this.schedule(REPAIR_POLL);
     else if (!this.stream.core.stopping) {
       this.apply('refetch');
       this.events.refetch(this);

@@ -6,6 +6,8 @@ import { tombstone } from './tombstones.js';
 
 /** Maximum number of responses in a batch that the dispatcher creates. */
 const MAX_BATCH = 1000;
+/** A handler may send further keys after its marker, so outdated keys stay until none has come for this long, in ms. */
+export const SETTLED_AFTER = 200;
 
 /**
  * Deletes the retained keys that a restarted provider did not send again (PROTOCOL.md §18.5). The deletion waits until

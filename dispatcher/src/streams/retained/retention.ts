@@ -5,7 +5,7 @@ import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';
 import type { TableBatch } from '../delivery/new-keys.js';
 import { passes } from '../delivery/visible-keys.js';
-import { History, type Replaced } from './history.js';
+import { History, MAX_ON_HEAP, NATIVE_OVERHEAD, type Replaced } from './history.js';
 import type { HistoryReader } from './history-reader.js';
 import { ListReader } from './list-reader.js';
 import type { ResponseReader } from './response-source.js';
@@ -19,6 +19,10 @@ const MAX_LOOKED_UP = 1024;
 const MIN_INDEXED = 256;
 /** The tag index is dropped after this many updates per row without a reader, when rebuilding it is cheaper. */
 const MAX_UNUSED_UPDATES = 4;
+/** Heap size of a key's string and map entry, without its characters, in bytes. */
+const KEY_OVERHEAD = 96;
+
+const nativeSize = ({ length }: Uint8Array): number => (length > MAX_ON_HEAP ? NATIVE_OVERHEAD : 0);
 
 /**
  * Creates the buffer of retained responses for a `keep` option, or returns undefined for mode `none`.
@@ -66,6 +70,8 @@ export class LastPerKeyHistory extends History {
   private readonly byKey = new Map<string, RetainedResponse>();
   /** Number of keys that have a value. */
   private values = 0;
+  /** The memory that the keys and buffers take beyond `RESPONSE_OVERHEAD`, in bytes. It dominates with small rows. */
+  private keyBytes = 0;
   /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
   private removals: Fifo<RetainedResponse> | undefined = undefined;
   /** Created by the first snapshot that asks for a tag. */
@@ -116,6 +122,8 @@ export class LastPerKeyHistory extends History {
     replaced?.push(before?.message);
     const response = this.append(message);
     this.byKey.set(key, response);
+    this.keyBytes +=
+      nativeSize(message) + (before === undefined ? KEY_OVERHEAD + key.length : -nativeSize(before.message));
     this.tags?.add(response);
     if (!response.isRemoval) this.values++;
     if (before?.isRemoval === false) this.values--;
@@ -156,7 +164,9 @@ export class LastPerKeyHistory extends History {
   }
 
   private forget(response: RetainedResponse): void {
-    this.byKey.delete(messageKey(response.message, 0));
+    const key = messageKey(response.message, 0);
+    this.byKey.delete(key);
+    this.keyBytes -= KEY_OVERHEAD + key.length + nativeSize(response.message);
     if (!response.isRemoval) this.values--;
     this.drop(response);
   }
@@ -219,7 +229,7 @@ export class LastPerKeyHistory extends History {
   }
 
   protected override get footprint(): number {
-    return super.footprint + (this.tags?.bytes ?? 0);
+    return super.footprint + this.keyBytes + (this.tags?.bytes ?? 0);
   }
 
   override report(account: RetainedAccount, bytes: number): void {

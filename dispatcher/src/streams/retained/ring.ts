@@ -2,14 +2,10 @@ import { readU32 } from '@trunkline/proto/internal';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Ring, RingHeap } from '../../memory/ring-heap.js';
 import type { Keep } from '../../routing/service.js';
-import { History, RESPONSE_OVERHEAD } from './history.js';
+import { History, MAX_ON_HEAP, NATIVE_OVERHEAD, RESPONSE_OVERHEAD } from './history.js';
 import { HistoryReader } from './history-reader.js';
 import type { ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';
-
-/** V8 keeps a typed array up to this size on its heap. A larger one takes `NATIVE_OVERHEAD` bytes that it does not report. */
-const MAX_ON_HEAP = 64;
-const NATIVE_OVERHEAD = 176;
 
 /** Retains a fixed number of the latest responses, regardless of their keys, or fewer if memory is short. */
 export class RingHistory extends History implements Ring {

@@ -4,6 +4,7 @@ import type { Missing, Upstream } from '../../providers/upstream.js';
 import { NOT_FORWARDED } from '../commands/command.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
+import { OVERDUE } from './overdue-state.js';
 
 /**
  * Interval between checks for requests that have no provider, in ms. The first check skips a new request, so
@@ -136,6 +137,7 @@ class NoticeQueue implements TimerOwner {
 
 /** Says why a provider that may exist does not serve the request, such as a standby's error. */
 function rejectionOf(stream: Stream, missing: Missing): string | undefined {
+  if (missing === 'TIMEOUT') return overdueOf(stream);
   if (missing !== 'NOT_PROVIDED') return undefined;
   if (stream.command !== undefined) return stream.service.owner.placement && NOT_FORWARDED;
   if (stream.failover?.rejection !== undefined) return STANDBY + stream.failover.rejection;
@@ -143,6 +145,12 @@ function rejectionOf(stream: Stream, missing: Missing): string | undefined {
   const [upstream] = stream.upstreams;
   const relayed = upstream?.provider.relay?.noticeTextOf(upstream) ?? '';
   return relayed.includes(STANDBY) ? relayed.slice(relayed.indexOf(STANDBY)) : undefined;
+}
+
+/** Says what the handler of a value or table has not done, as found here or by an upstream dispatcher. */
+export function overdueOf({ completeness, firstUpstream: upstream }: Stream): string | undefined {
+  const text = completeness?.obstacle || (upstream?.provider.relay?.noticeTextOf(upstream) ?? '');
+  return text.includes(OVERDUE) ? text.slice(text.indexOf(OVERDUE)) : undefined;
 }
 
 const hasRelay = ({ lanes }: Stream): boolean =>
@@ -156,7 +164,7 @@ const hasRelay = ({ lanes }: Stream): boolean =>
 export function missingOf(stream: Stream, last: Missing): Missing {
   if (stream.status !== 'pending' || stream.members === 0) return '';
   if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream, last))) return 'NOT_PROVIDED';
-  return last === '' ? '' : 'TIMEOUT';
+  return last === '' && overdueOf(stream) === undefined ? '' : 'TIMEOUT';
 }
 
 /** Like `missingOf`. DISCONNECTED means that no handler has the request, because a provider is unresponsive. */

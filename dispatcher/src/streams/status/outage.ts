@@ -34,7 +34,7 @@ function stateOf(stream: Stream): State {
   if (stream.status === 'pending' && stream.failover === undefined) return 'none';
   if (attemptsOf(stream).some((each) => each.state === 'requested' && !each.isUnserved)) return 'unanswered';
   // The next provider may merely be quiet, which only `staleAfter` limits.
-  if (attemptsOf(stream).some((each) => stream.source?.onlyAwaitsState(each))) return 'none';
+  if (attemptsOf(stream).some((each) => stream.source?.onlyAwaitsState(each) ?? each.state === 'live')) return 'none';
   return stream.hasLiveUpstream ? 'stale' : 'none';
 }
 

@@ -3,7 +3,7 @@ import type { Session } from '@trunkline/proto/internal';
 import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import type { Stream } from '../stream.js';
-import { sendsOnlyChanges } from '../undeclared/inference.js';
+import { sendsOnlyChanges } from './state-wait.js';
 
 /**
  * How far a run has come with its initial state.
@@ -15,8 +15,6 @@ type Progress = 'started' | 'connected' | 'loaded';
 
 /** What a stream remembers of the outages that it has left, until a provider sends something new. */
 export class Recovery {
-  /** Whether no provider has replaced or confirmed the retained state since the last move. */
-  awaitsState = false;
   /** The sessions of the providers that the stream has left for silence. A provider that reconnects starts afresh. */
   private silent: WeakSet<Session> | undefined = undefined;
   /** The providers that had accepted the request when the stream left them, since the last response. */
@@ -26,16 +24,14 @@ export class Recovery {
   constructor(private readonly stream: Stream) {}
 
   get isOver(): boolean {
-    return !this.awaitsState && this.silent === undefined && this.accepting.length === 0;
+    return this.silent === undefined && this.accepting.length === 0;
   }
 
   /** Called before the stream cancels a subscription that its provider had accepted. */
   left({ provider }: Upstream, isSilent: boolean): void {
     const { history } = this.stream;
     this.accepting = [...this.acceptingBesides(provider), provider];
-    if (history?.isState !== true) return;
-    this.awaitsState ||= history.hasValues && !sendsOnlyChanges(this.stream);
-    if (!isSilent || provider.session === undefined) return;
+    if (history?.isState !== true || !isSilent || provider.session === undefined) return;
     this.silent ??= new WeakSet();
     this.silent.add(provider.session);
   }
@@ -58,7 +54,6 @@ export class Recovery {
 
   responded(upstream: Upstream, count: number): void {
     const { stream } = this;
-    this.awaitsState = false;
     this.accepting = [];
     const hasChange = !stream.isTable && (count > 1 || sendsOnlyChanges(stream));
     if (hasChange || this.progress.get(upstream) === 'loaded') this.silent = undefined;
@@ -66,18 +61,13 @@ export class Recovery {
   }
 
   reportedLive(upstream: Upstream): void {
-    const { completeness, isTable } = this.stream;
     // Handlers call `live()` to accept a request.
     if (!upstream.isAccepted) return;
     if ((this.progress.get(upstream) ?? 'started') !== 'started') this.silent = undefined;
-    else if (!isTable) this.progress.set(upstream, 'connected');
-    if (!this.awaitsState || this.isSilent(upstream)) return;
-    this.awaitsState = false;
-    completeness?.confirmValue(upstream);
+    else if (!this.stream.isTable) this.progress.set(upstream, 'connected');
   }
 
   tableLoaded(upstream: Upstream): void {
-    this.awaitsState = false;
     this.progress.set(upstream, 'loaded');
   }
 }

@@ -22,7 +22,6 @@ const FAILURES: readonly Ending['code'][] = ['HANDLER_FAILED', 'TIMEOUT', 'DISCO
 /** The codes with which a handler ends its stream on purpose. A table's handler has the same refusals. */
 const DELIBERATE: readonly Ending['code'][] = ['COMPLETED', 'EXITED', 'REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
 
-const AWAITS_STATE = 'waiting for the current state from the next provider';
 export const SLOW_LINK = 'the link between two dispatchers is more than 5 seconds behind';
 
 interface Report {
@@ -75,8 +74,7 @@ export class SourceHealth implements TimerOwner {
       const outage = this.outageOf(upstream);
       if (outage !== undefined) reported ??= outage;
       // With several providers, one working source keeps the stream live.
-      else if (this.isSilentAt(upstream)) return this.silenceReason;
-      else return this.recovery?.awaitsState ? AWAITS_STATE : undefined;
+      else return this.isSilentAt(upstream) ? this.silenceReason : undefined;
     }
     return reported;
   }
@@ -104,7 +102,7 @@ export class SourceHealth implements TimerOwner {
   onlyAwaitsState(upstream: Upstream): boolean {
     if (upstream.state !== 'live' || this.outageOf(upstream) !== undefined) return false;
     // Without a timeout here, the upstream dispatcher reports when its provider has had the whole `staleAfter`.
-    return this.isSilentAt(upstream) ? this.staleAfter === 0 : this.recovery?.awaitsState === true;
+    return this.isSilentAt(upstream) ? this.staleAfter === 0 : this.stream.completeness?.wait?.isForAll === true;
   }
 
   /** Whether the provider of an upstream subscription reports its source as unavailable. */
@@ -210,11 +208,6 @@ export class SourceHealth implements TimerOwner {
     const isRelayedSilence = this.reports?.get(upstream)?.isSilence === true;
     if (isRelayedSilence) this.relayedSilence = outage;
     this.recovery.left(upstream, outage === undefined || isRelayedSilence);
-  }
-
-  /** Called when an upstream dispatcher accepts the stream, and its providers may send only changes. */
-  expectNoState(): void {
-    if (this.recovery !== undefined) this.recovery.awaitsState = false;
   }
 
   /** Called when a provider's rows are complete, or are assumed to be. */

@@ -6,12 +6,15 @@ import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 import { watchOutage } from './outage.js';
+import { waitingReason } from './overdue-state.js';
 
 export type StreamStatus = 'pending' | 'live' | 'stale';
 
 export type StatusEvent =
   /** A provider has answered, or the state of its source has changed. */
   | { readonly kind: 'answered' | 'source' }
+  /** The wait for the current value or rows has begun, has ended, or has another reason. */
+  | { readonly kind: 'state' }
   /** The responses come from another upstream subscription from now on. */
   | { readonly kind: 'boundary' }
   /** As `boundary`, and the provider's handler starts over after the stream has had responses. */
@@ -27,6 +30,7 @@ export type StatusEvent =
 
 export const ANSWERED: StatusEvent = { kind: 'answered' };
 export const SOURCE_CHANGED: StatusEvent = { kind: 'source' };
+export const STATE_CHANGED: StatusEvent = { kind: 'state' };
 export const BOUNDARY: StatusEvent = { kind: 'boundary' };
 export const RESTART: StatusEvent = { kind: 'restart' };
 export const CACHED: StatusEvent = { kind: 'cached' };
@@ -41,6 +45,9 @@ interface Verdict {
 }
 
 const LIVE: Verdict = { status: 'live', reason: '', bySource: false };
+const CURRENT = 'new generation';
+
+const awaiting = (stream: Stream): Verdict => ({ status: 'stale', reason: waitingReason(stream), bySource: true });
 
 /**
  * Returns the status after an event, or undefined if the event does not affect it. A stream that has no responsive
@@ -49,9 +56,16 @@ const LIVE: Verdict = { status: 'live', reason: '', bySource: false };
 function decide(stream: Stream, event: StatusEvent): Verdict | undefined {
   if (stream.hasLiveUpstream) {
     const problem = stream.source?.problem;
-    return problem === undefined ? LIVE : { status: 'stale', reason: problem, bySource: true };
+    if (problem !== undefined) return { status: 'stale', reason: problem, bySource: true };
+    return stream.completeness?.wait?.isForAll ? awaiting(stream) : LIVE;
   }
   switch (event.kind) {
+    case 'state':
+      // An outage keeps its reason, unless the handler that has been asked since then is overdue.
+      if (!stream.completeness?.wait?.isForAll) break;
+      if (stream.status === 'live' || (stream.firstUpstream?.state === 'requested' && stream.completeness.obstacle))
+        return awaiting(stream);
+      break;
     case 'cached':
       return LIVE;
     case 'retry':
@@ -88,7 +102,8 @@ export function updateStatus(stream: Stream, event: StatusEvent): void {
 const isBoundary = ({ kind }: StatusEvent): boolean => kind === 'boundary' || kind === 'restart';
 
 function recoveryReason(event: StatusEvent): string {
-  return isBoundary(event) ? 'new generation' : event.kind === 'answered' ? 'provider answers' : 'source available';
+  if (isBoundary(event) || event.kind === 'state') return CURRENT;
+  return event.kind === 'answered' ? 'provider answers' : 'source available';
 }
 
 /** Reports that a stream has lost a provider. The stream becomes stale unless another provider is responsive. */
@@ -105,8 +120,9 @@ export function markBoundary(stream: Stream): void {
 }
 
 function enter(stream: Stream, { status, reason, bySource }: Verdict): void {
-  const { source, core, service } = stream;
+  const { source, completeness, core, service } = stream;
   if (source !== undefined) source.isCause = bySource;
+  if (completeness?.wait !== undefined) completeness.wait.isCause = bySource;
   stream.reason = reason;
   // A timer can still refer to a closed stream, which has already left the totals.
   if (stream.status === status || stream.isClosed) return;
@@ -119,20 +135,34 @@ function enter(stream: Stream, { status, reason, bySource }: Verdict): void {
   totals.enter(stream);
 }
 
-function announce(stream: Stream, reason: string, isRestart: boolean): void {
-  const { status: state, isSourceStale, code, generation, sequence } = stream;
-  stream.statusSent();
+/** Repeats the status for some subscribers of a live stream, whose wait for its state has changed. */
+export function announceTo(stream: Stream, isAffected: (member: StreamMember) => boolean): void {
+  announce(stream, CURRENT, false, isAffected);
+}
+
+function announce(
+  stream: Stream,
+  streamReason: string,
+  isRestart: boolean,
+  isAffected?: (member: StreamMember) => boolean,
+): void {
+  const { status, isSourceStale, code, generation, sequence } = stream;
+  const wait = status === 'live' ? stream.completeness?.wait : undefined;
+  if (isAffected === undefined) stream.statusSent();
   for (const lane of stream.allLanes()) {
     lane.flush();
     const header = { type: Type.STATUS, code, line: lane.line, generation, sequence };
     // One message for each combination of the features that the subscribers support.
     const messages: Uint8Array[] = [];
     for (const member of lane.members) {
-      if (!member.answered) continue;
-      const source = isSourceStale && member.takesSource;
+      if (!member.answered || isAffected?.(member) === false) continue;
+      const waits = wait?.has(member) === true;
+      const state = waits ? 'stale' : status;
+      const reason = waits ? waitingReason(stream) : streamReason;
+      const source = (isSourceStale || waits) && member.takesSource;
       const restart = isRestart && member.takesAnswers;
       const silent = reportsSilence(member);
-      const variant = Number(source) + 2 * Number(restart) + 4 * Number(silent);
+      const variant = Number(source) + 2 * Number(restart) + 4 * Number(silent) + 8 * Number(waits);
       messages[variant] ??= singleMessage(header, payload.status.encode({ state, reason, source, restart, silent }));
       if (restart) member.sendControl(messages[variant]);
       else member.sendStatus(messages[variant]);
@@ -143,7 +173,7 @@ function announce(stream: Stream, reason: string, isRestart: boolean): void {
 /**
  * Passes a provider's `live` report on to other dispatchers, whose `staleAfter` timeouts depend on it. A dispatcher that
  * has responses waiting needs no report.
- * @param accepts Whether the report was the provider's answer to the request.
+ * @param accepts Whether the report confirms no value, like the provider's answer to the request.
  */
 export function forwardLiveReport(stream: Stream, accepts: boolean): void {
   for (const relay of relaysOf(stream)) {
@@ -161,9 +191,30 @@ export function reportsSilence({ peer, lane: { stream } }: StreamMember): boolea
   return peer.isDownstream && stream.isSourceStale && stream.source?.isSilence === true;
 }
 
-/** Returns the fields of ACCEPTED that describe the stream's status to a subscriber. */
-export function acceptedStatus(member: StreamMember): { status: string; reason: string; source: boolean } {
-  const { status, reason, isSourceStale } = member.lane.stream;
-  if (status !== 'stale') return ACCEPTED_LIVE;
-  return member.takesSource ? { status, reason, source: isSourceStale } : { status, reason: '', source: false };
+const CAUGHT_UP = payload.status.encode({ state: 'live', reason: 'provider answers' });
+
+/**
+ * Returns the fields of ACCEPTED that describe the stream's status to a subscriber.
+ * @param isBehind Whether its snapshot replaces a state that it holds. `announceCaughtUp` must then follow the snapshot.
+ */
+export function acceptedStatus(
+  member: StreamMember,
+  isBehind = false,
+): { status: string; reason: string; source: boolean } {
+  const { stream } = member.lane;
+  const waits = stream.status === 'live' && (isBehind || stream.completeness?.wait?.has(member) === true);
+  if (stream.status !== 'stale' && !waits) return ACCEPTED_LIVE;
+  if (!member.takesSource) return { status: 'stale', reason: '', source: false };
+  return {
+    status: 'stale',
+    reason: waits ? waitingReason(stream) : stream.reason,
+    source: waits || stream.isSourceStale,
+  };
+}
+
+export function announceCaughtUp(member: StreamMember): void {
+  const { stream, line } = member.lane;
+  const { code, generation, sequence } = stream;
+  if (stream.status === 'live' && !stream.completeness?.wait?.has(member))
+    member.sendStatus(singleMessage({ type: Type.STATUS, code, line, generation, sequence }, CAUGHT_UP));
 }

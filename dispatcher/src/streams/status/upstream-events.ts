@@ -12,6 +12,7 @@ import { missedDeadline } from './deadline.js';
 import { reviewFailover } from './failover.js';
 import { watchOutage } from './outage.js';
 import { ensureSource, isRetried, mayRetry, watchSource } from './source-health.js';
+import { awaitAnswer } from './state-wait.js';
 import { ANSWERED, BOUNDARY, providerLost, RESTART, updateStatus } from './stream-status.js';
 
 /** Returns the stream that an upstream subscription serves. */
@@ -26,7 +27,12 @@ export const upstreamEvents: UpstreamEvents = {
   requested(upstream) {
     streamOf(upstream).wasRequested = true;
     if (upstream.share.waiting.isOverloaded) noteOverload(streamOf(upstream), upstream);
+    awaitAnswer(streamOf(upstream), upstream);
     watchOutage(streamOf(upstream));
+  },
+
+  unanswered(upstream) {
+    streamOf(upstream).completeness?.requestUnanswered(upstream);
   },
 
   live(upstream, isNewRun) {

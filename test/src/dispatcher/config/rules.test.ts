@@ -134,7 +134,7 @@ test('accepts every form of the keep option, and rejects others', () => {
   const keepOf = (keep: unknown): unknown => parse({ ...minimal, services: [{ code: 1, keep }] }).services[0]?.keep;
   assert.deepEqual(keepOf('none'), { mode: 'none' });
   assert.deepEqual(keepOf('last'), { mode: 'last' });
-  assert.deepEqual(keepOf('lastPerKey'), { mode: 'lastPerKey', max: 10_000 });
+  assert.deepEqual(keepOf('lastPerKey'), { mode: 'lastPerKey', max: 8_000_000 });
   assert.deepEqual(keepOf({ lastPerKey: 5 }), { mode: 'lastPerKey', max: 5 });
   assert.deepEqual(keepOf({ ring: 7 }), { mode: 'ring', size: 7 });
   const problem = (keep: unknown): string[] => linesOfServices({ code: 1, keep });

@@ -1,4 +1,4 @@
-// What happens to the retained state when `failoverAfter` moves a stream between providers that never call `loaded()`.
+// What happens to the retained state when `failoverAfter` moves a stream between `provide` handlers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher/core';
@@ -20,6 +20,7 @@ async function failedOver(start: StartTopology, options: object = {}, isReported
   const table = client().table(CODE);
   await advance(500);
   send(primary[0]!, 'a', 'b');
+  if (!('loadWait' in options)) primary[0]!.loaded();
   await advance(5000);
   const keys = () => [...table.keys()].sort().join();
   assert.deepEqual([table.status, keys()], ['live', 'a,b']);
@@ -38,16 +39,18 @@ for (const [where, start] of topologies) {
     test(`after ${outage}, a table loses the rows that the standby omits before it is live ${where}`, async () => {
       const { advance, liveWith, standby } = await failedOver(start, options, isReported);
       send(standby, 'a');
+      standby.loaded();
       await advance(5000);
       assert.deepEqual(liveWith, ['a']);
     });
   }
 
-  test(`a table stays stale until the standby responds ${where}`, async () => {
+  test(`a table stays stale until the standby has completed it ${where}`, async () => {
     const { advance, table, keys, liveWith, standby } = await failedOver(start);
+    send(standby, 'c');
     await advance(30_000);
     assert.deepEqual([table.status, keys()], ['stale', 'a,b']);
-    send(standby, 'c');
+    standby.loaded();
     await advance(5000);
     assert.deepEqual(liveWith, ['c']);
   });
@@ -81,8 +84,8 @@ test('a last value stays stale until the standby responds', async () => {
   assert.equal(value.status, 'live');
 });
 
-test('a table that has not moved keeps its rows when its only provider starts over', async () => {
-  const { provide, client, advance } = await standalone({ ...TABLE, retry: true });
+test('a table with a loadWait of 0 keeps its rows when its only provider starts over', async () => {
+  const { provide, client, advance } = await standalone({ ...TABLE, retry: true, loadWait: '0s' });
   const requests = await provide(accept);
   const table = client().table(CODE);
   await advance(500);

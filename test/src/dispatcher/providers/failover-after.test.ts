@@ -237,6 +237,6 @@ for (const otherHas of ['no provider', 'an older stale value', 'a hung provider'
     healthy.attach(system.dial(other));
     healthy.provide(CODE, (request) => void request.respond('other'));
     await advance(11_000);
-    assert.equal(seen.at(-1), 'other');
+    assert.deepEqual(seen.slice(-2), ['other', 'live']);
   });
 }

@@ -262,13 +262,15 @@ for (const options of [{ keep: { ring: 5 } }, { keep: 'last', loadWait: '0s' }])
   });
 }
 
-test("a subscriber of a table's rows is stale until the standby has sent a row or completed the table", async () => {
+test("a subscriber of a table's rows is stale until the standby has completed the table", async () => {
   const { advance, primary, standby, subscription } = await pair({ ...VALUE, keep: 'lastPerKey' }, (request) => {
     request.live();
     return new Promise(() => {});
   });
   primary[0]!.stale('down');
   await advance(10_000);
+  standby[0]!.respond(1, { key: 'k' });
+  await advance(100);
   assert.equal(subscription.state, 'stale');
   standby[0]!.loaded();
   await advance(100);

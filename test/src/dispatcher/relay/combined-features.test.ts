@@ -110,6 +110,7 @@ test('an answer does not complete with a row that a resync has repeated', async 
   const { world, watch, set, run, reload } = await chain([{ ...TABLE, cache: '1m' }, { keep: 'none' }]);
   const lines = await watch();
   await set('a', 1);
+  run().loaded();
   await reload(1, { keep: 'last' });
   await world.advance(5000);
   run().end();

@@ -173,7 +173,8 @@ for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
     const second = await serve(B, send('new'));
     void first.provider.close();
     await world.advance(5000);
-    assert.equal(seen.splice(0).at(-1), 'new');
+    const last = typeof keep === 'string' ? ['new', 'live'] : ['new'];
+    assert.deepEqual(seen.splice(0).slice(-last.length), last);
     void second.provider.close();
     await world.advance(60_000);
     await serve(B, send('newest'));

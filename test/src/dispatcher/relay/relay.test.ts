@@ -412,7 +412,7 @@ test('failover to another central dispatcher resends latest values and reports a
     );
     assert.deepEqual(
       edge.take('STATUS').map(({ fields }) => fields.state),
-      ['stale', 'live'],
+      keep === 'last' ? ['stale', 'stale', 'live'] : ['stale', 'live'],
     );
     assert.equal(second.take('REQUEST').length, 0, 'the edge shares the existing upstream subscription');
   }

@@ -31,7 +31,7 @@ for (const [central, edge, expected] of [
   [pushed, { keep: 'last' }, /miss responses/],
   [{ keep: 'last' }, { keep: 'none' }, /no current value: remove it$/],
   [{ keep: 'lastPerKey' }, { keep: 'last' }, /lack rows: remove it$/],
-  [{ keep: { lastPerKey: 10_001 } }, { keep: 'lastPerKey' }, /lack rows/],
+  [{ keep: 'lastPerKey' }, { keep: { lastPerKey: 10_000 } }, /lack rows/],
   [EVENTS, { keep: EVENTS.keep, cache: '1m' }, /^"cache"/],
   [EVENTS, { keep: EVENTS.keep, overflow: ['latest'] }, /"overflow"/],
   [EVENTS, { returnHandlers: ['latest'] }, /"returnHandlers"/],

@@ -56,7 +56,7 @@ for (const [where, plain] of topologies) {
     for (const each of [seen, late]) assert.deepEqual(each, ['loading', 'live a1,b1']);
   });
 
-  test(`a provider that has marked its keys before is awaited for any time ${where}`, async () => {
+  test(`a provider is awaited for any time ${where}`, async () => {
     const { client, advance, runs } = await loaded(start);
     const seen = watch(client().table(CODE, 'other'));
     await advance(300_000);
@@ -66,32 +66,17 @@ for (const [where, plain] of topologies) {
     assert.deepEqual(seen, ['loading', 'live']);
   });
 
-  test(`the table of a provider that never marks is live after loadWait ${where}`, async () => {
-    const { provide, client, advance } = await start({ ...TABLE, loadWait: '6s' });
-    const runs = await provide();
-    const seen = watch(client().table(CODE));
-    await advance(500);
-    send(runs[0]!, { a: 1 });
-    await advance(5000);
-    assert.deepEqual(seen, ['loading']);
-    await advance(1500);
-    assert.deepEqual(seen, ['loading', 'live a1']);
-  });
-
-  test(`a handler that is still running has three times loadWait for its first key ${where}`, async () => {
-    const { provide, client, advance } = await start(TABLE);
-    const runs = await provide(running);
-    const [slow, silent] = [1, 2].map((params) => watch(client().table(CODE, params)));
-    await advance(8000);
-    send(runs.find(({ params }) => params === 1)!, { a: 1 });
-    await advance(5000);
-    assert.deepEqual(
-      [slow, silent],
-      [
-        ['loading', 'live a1'],
-        ['loading', 'live'],
-      ],
-    );
+  test(`no wait completes the table of a provider that never marks ${where}`, async () => {
+    for (const handler of [() => {}, running]) {
+      const { provide, client, advance } = await start(TABLE);
+      const runs = await provide(handler);
+      const [changing, silent] = [1, 2].map((params) => watch(client().table(CODE, params)));
+      for (let round = 0; round < 10; round++) {
+        await advance(20_000);
+        send(runs.find(({ params }) => params === 1)!, { a: round });
+      }
+      assert.deepEqual([changing, silent], [['loading'], ['loading']]);
+    }
   });
 
   test(`after a gap, the state is fetched again and a vanished key is removed ${where}`, async () => {
@@ -224,41 +209,22 @@ test('the only subscriber of a table keeps its rows across a reconnect', async (
   assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a1,b2']);
 });
 
-for (const [what, isMarked] of [
-  ['waits for the mark', true],
-  ['stops waiting for a mark after a minute', false],
-] as const) {
-  test(`after a restart of the dispatcher and the provider, a table ${what}`, async () => {
-    const system = await MemorySystem.start([{ code: CODE, ...TABLE }]);
-    const before = system.provider();
-    before.provide(CODE, (run) => send(run, { a: 1, b: 1 }));
-    const seen = watch(system.client().table(CODE));
-    await system.settle();
-    await before.close();
-    await system.server.restart();
-    const runs: Subscription[] = [];
-    system.provider().provide(CODE, (run) => runs.push(run) && running(run));
-    await system.advance(40_000);
-    send(runs[0]!, { a: 2 });
-    await system.advance(10_000);
-    assert.equal(seen.at(-1), 'stale a1,b1');
-    if (isMarked) runs[0]!.loaded();
-    await system.advance(isMarked ? 500 : 30_000);
-    assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
-  });
-}
-
-test('after a gap, a provider that never marks has to respond before its table is live again', async () => {
-  const { provide, client, advance } = await standalone(TABLE);
-  const runs = await provide();
-  const seen = watch(client().table(CODE));
-  await advance(300);
-  send(runs[0]!, { a: 1, b: 1 });
-  await advance(5000);
-  runs[0]!.gap();
-  await advance(60_000);
-  send(runs[1]!, { a: 2 });
-  await advance(5000);
+test('after a restart of the dispatcher and the provider, a table waits for the mark', async () => {
+  const system = await MemorySystem.start([{ code: CODE, ...TABLE }]);
+  const before = system.provider();
+  before.provide(CODE, (run) => send(run, { a: 1, b: 1 }));
+  const seen = watch(system.client().table(CODE));
+  await system.settle();
+  await before.close();
+  await system.server.restart();
+  const runs: Subscription[] = [];
+  system.provider().provide(CODE, (run) => runs.push(run) && running(run));
+  await system.advance(40_000);
+  send(runs[0]!, { a: 2 });
+  await system.advance(200_000);
+  assert.equal(seen.at(-1), 'stale a1,b1');
+  runs[0]!.loaded();
+  await system.advance(500);
   assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
 });
 
@@ -273,14 +239,14 @@ test('a gap of a provider that may send only changes causes one warning, which n
     for (const key of ['b', 'c']) {
       await advance(10_000);
       runs.at(-1)!.gap();
-      await advance(10_000);
+      await advance(2000);
       send(runs.at(-1)!, { [key]: 1 });
       if (marks) runs.at(-1)!.loaded();
     }
     await advance(60_000);
-    return [stateOf(table), system.warnings.filter((text) => text.includes('"loadWait": "0s"')).length];
+    return [stateOf(table), system.warnings.filter((text) => text.includes('"loadWait" to "0s"')).length];
   };
-  assert.deepEqual(await outcome({}, false), ['live c1', 1]);
+  assert.deepEqual(await outcome({}, false), ['loading a1,b1,c1', 1]);
   assert.deepEqual(await outcome({}, true), ['live c1', 0]);
   assert.deepEqual(await outcome({ loadWait: '0s' }, false), ['live a1,b1,c1', 0]);
 });
@@ -341,7 +307,7 @@ test('refetches back off while a provider keeps reporting gaps', async () => {
   assert.ok(runs.length >= 6 && runs.length <= 12, `${runs.length} calls of the handler`);
 });
 
-test('a restarted handler that returns without a key empties the table', async () => {
+test('a restarted handler that returns without a key leaves the table stale until loaded()', async () => {
   const { provide, client, advance } = await standalone({ ...TABLE, retry: true });
   let rows: Record<string, number> = { a: 1 };
   const runs = await provide((run) => send(run, rows));
@@ -350,7 +316,10 @@ test('a restarted handler that returns without a key empties the table', async (
   rows = {};
   runs[0]!.end({ code: 'REFUSED', retryable: true });
   await advance(10_000);
-  assert.deepEqual(seen, ['loading', 'live a1', 'stale a1', 'live']);
+  assert.deepEqual(seen, ['loading', 'live a1', 'stale a1']);
+  runs[1]!.loaded();
+  await advance(500);
+  assert.equal(seen.at(-1), 'live');
 });
 
 test('with a loadWait of 0, a table is live at once and a gap causes no new request', async () => {
@@ -363,43 +332,6 @@ test('with a loadWait of 0, a table is live at once and a gap causes no new requ
   runs[0]!.gap();
   await advance(10_000);
   assert.deepEqual([runs.length, stateOf(table)], [1, 'live a1']);
-});
-
-test('the wait does not run out while the source is down', async () => {
-  const { provide, client, advance } = await standalone(TABLE);
-  const runs = await provide((run) => void run.stale('the database is down'));
-  const seen = watch(client().table(CODE));
-  await advance(60_000);
-  send(runs[0]!, { a: 1 });
-  await advance(1000);
-  send(runs[0]!, { b: 1 });
-  await advance(10_000);
-  assert.deepEqual(seen, ['loading', 'live a1,b1']);
-});
-
-test('a handler that marks its keys for some params only does not keep the others waiting forever', async () => {
-  const { client, advance, runs } = await loaded(standalone);
-  const table = client().table(CODE, 'unmarked');
-  await advance(300);
-  send(runs[1]!, { a: 1 });
-  await advance(600_000);
-  assert.equal(table.status, 'loading', 'a silent handler may be stuck in its load');
-  send(runs[1]!, { a: 2 });
-  await advance(61_000);
-  assert.equal(stateOf(table), 'live a2');
-});
-
-test('each page of a first load restarts the wait', async () => {
-  const { provide, client, advance } = await standalone(TABLE);
-  const runs = await provide(running);
-  const seen = watch(client().table(CODE));
-  for (const key of 'abcd') {
-    await advance(2000);
-    send(runs[0]!, { [key]: 1 });
-  }
-  runs[0]!.loaded();
-  await advance(300);
-  assert.deepEqual(seen, ['loading', 'live a1,b1,c1,d1']);
 });
 
 test('a handler that returns during an outage has not sent all of its keys', async () => {
@@ -415,7 +347,10 @@ test('a handler that returns during an outage has not sent all of its keys', asy
   await advance(10_000);
   send(runs[1]!, { a: 2 });
   await advance(90_000);
-  assert.equal(stateOf(table), 'live a2,b1');
+  assert.equal(stateOf(table), 'stale a1,b1');
+  runs[1]!.loaded();
+  await advance(500);
+  assert.equal(stateOf(table), 'live a2');
 });
 
 test('with the send handler all, a table waits for every provider', async () => {
@@ -446,16 +381,6 @@ test('no wait empties the table of a service whose handler has called loaded()',
   cold[0]!.loaded();
   await advance(500);
   assert.deepEqual(seen, ['loading', 'live a1,b1', 'stale a1,b1', 'live a2']);
-});
-
-test('a provider that has stopped marking its keys causes one piece of advice', async () => {
-  const { provide, client, advance, system } = await standalone({ ...TABLE, retry: true });
-  const before = await provide((run) => send(run, { a: 1 }));
-  for (const params of [1, 2]) client().table(CODE, params);
-  await provide(running);
-  for (const run of before) run.end({ code: 'REFUSED', retryable: true });
-  await advance(200_000);
-  assert.equal(system.warnings.filter((text) => text.includes('use provideTable, or call loaded()')).length, 1);
 });
 
 test('exceptions during a refetch do not end a table, but a refusal does', async () => {

@@ -39,5 +39,5 @@ test('a subscriber that resumes with a key filter receives only the values after
   await advance(300);
   const seen = observe(client().subscribe(CODE, { filter, start }));
   await advance(300);
-  assert.deepEqual(seen, ['live', 'a2']);
+  assert.deepEqual(seen, ['stale: waiting for the current rows', 'a2', 'live']);
 });

@@ -66,7 +66,7 @@ for (const [where, start] of topologies.filter(([name]) => name !== 'through a r
       runs[0]!.end({ code: 'REFUSED', retryable: true });
       await advance(2000);
       const second = await visit(first.saved);
-      assert.deepEqual(second.seen, [...Array(gaps).fill('gap 0 history'), '2']);
+      assert.deepEqual(second.seen, [...Array(gaps).fill('gap 0 history'), '2', ...(keep === 'last' ? ['live'] : [])]);
       assert.deepEqual((await visit(second.saved)).seen, []);
     });
   }

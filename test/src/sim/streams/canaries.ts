@@ -12,6 +12,7 @@ import { History } from '../../../../dispatcher/dist/streams/retained/history.js
 import { Load } from '../../../../dispatcher/dist/streams/retained/load.js';
 import { OutdatedKeys } from '../../../../dispatcher/dist/streams/retained/outdated-keys.js';
 import { Recovery } from '../../../../dispatcher/dist/streams/status/recovery.js';
+import { StateWait } from '../../../../dispatcher/dist/streams/status/state-wait.js';
 import { streamOf } from '../../../../dispatcher/dist/streams/status/upstream-events.js';
 import { Stream } from '../../../../dispatcher/dist/streams/stream.js';
 import { ProviderSubscription } from '../../../../publisher-sdk/dist/provider-subscription.js';
@@ -66,7 +67,9 @@ export const streamCanaries: readonly Canary[] = [
   canary('tables', 'a value that leaves the filter stays despite the option removals', () =>
     patch(KeyRemovals, 'leaving', () => []),
   ),
-  canary('tables', 'a key that a restarted provider omits stays', () => patch(OutdatedKeys, 'onTimer', ignore)),
+  canary('tables', 'a key that a restarted provider omits stays', () =>
+    patch(OutdatedKeys, 'onTimer', (self) => (Reflect.get(self, 'stream') as Stream).completeness?.review()),
+  ),
   canary('tables', 'every snapshot of a table comes with a gap', () =>
     patch(History, 'add', (self, original, args) => {
       if (self.keep.mode === 'lastPerKey' && self.keep.max > 10) self.markIncomplete(1);
@@ -131,10 +134,7 @@ export const streamCanaries: readonly Canary[] = [
   ),
   canary('live', 'a frozen feed is live again after each move', () => patch(Recovery, 'isSilent', () => false)),
   canary('live', 'an old quote is live as soon as the standby has accepted', () =>
-    patch(Recovery, 'left', (self, original, args) => {
-      original(...args);
-      self.awaitsState = false;
-    }),
+    patch(Completeness, 'ensureWait', (self) => new StateWait(Reflect.get(self, 'stream'))),
   ),
   canary('live', 'the heartbeats of a feed that was frozen do not end its silence', () =>
     patch(Recovery, 'reportedLive', ignore),

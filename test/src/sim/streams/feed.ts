@@ -5,6 +5,8 @@ import type { ModelProvider } from './provider.js';
 import type { Change, Follower } from './sources.js';
 import type { Stage } from './stage.js';
 
+/** Longer than the default `loadWait`, in milliseconds. */
+const MARK_AFTER = 4000;
 /** Interval between the calls of `live()`, in milliseconds. */
 export const LIVE_EVERY = 400;
 /** Time within which the SDK reports a dropped response, in milliseconds. */
@@ -39,7 +41,6 @@ export class Feed implements TableFeed {
   private pausesAfter = -1;
   private isWaiting = false;
   private isStale = false;
-  private endGuess = ignore;
 
   constructor(
     private readonly provider: ModelProvider,
@@ -58,55 +59,45 @@ export class Feed implements TableFeed {
   /** Returns the result of the handler. */
   start(): Promise<void> | undefined {
     const { provider, subscription, stage } = this;
-    const { style, sources, isKnown } = provider;
+    const { style, sources } = provider;
     provider.feeds.add(this);
     sources.followers.add(this);
     subscription.signal.addEventListener('abort', () => {
       provider.feeds.delete(this);
       sources.followers.delete(this);
-      this.endGuess();
     });
     if (provider.reportsLive) stage.later(LIVE_EVERY, () => this.tick());
     const isEmpty = this.queue.length === 0;
-    const marks = style !== 'unmarked' && !(style === 'careless' && (isEmpty || sources.state === 'stale'));
-    if (!marks || !isKnown) this.endGuess = stage.tables?.guess(this.stream) ?? ignore;
-    if (!marks) this.mayKeepDeletedKeys();
+    const mark = () => {
+      subscription.loaded();
+      // Where only the last response is retained, the marker does not confirm it.
+      if (isEmpty && !this.isStale) this.live();
+    };
     if (style === 'careless') {
-      this.run.hasReturnedEarly = !marks;
-      this.onLoaded = () => this.loaded(marks);
+      // Returning completes the keys only after a key, and not during an outage.
+      this.onLoaded = isEmpty || sources.state === 'stale' ? mark : ignore;
       this.send();
       return undefined;
     }
-    if (style === 'slow' && isKnown && sources.hasDelays) this.pausesAfter = stage.dice.between(0, this.queue.length);
+    if (style === 'slow' && sources.hasDelays) this.pausesAfter = stage.dice.between(0, this.queue.length);
     // A slow provider marks in the same way each time, as a real one does.
     if (style === 'careful' && !isEmpty && stage.dice.chance(0.6)) {
       return new Promise((resolve) => {
-        this.onLoaded = () => {
-          this.loaded(true);
-          resolve();
-        };
+        this.onLoaded = resolve;
         this.send();
       });
     }
-    this.onLoaded = () => {
-      if (marks) subscription.loaded();
-      this.loaded(marks);
-    };
+    this.onLoaded = style === 'late' ? () => this.markLate(mark) : mark;
     this.wait(stage.dice.pick([0, 30, 300]));
     this.reportSource();
     return undefined;
   }
 
-  /** Without a mark, a dispatcher removes keys only after a reported loss, and only if the provider sends some key. */
-  private mayKeepDeletedKeys(): void {
-    const { model } = this.stage;
-    if (model.hasOnlyLosses && this.queue.length > 0) model.count('unmarked loads that remove keys');
-    else model.unmarked.add(this.stream);
-  }
-
-  private loaded(isMarked: boolean): void {
-    this.provider.isKnown ||= isMarked && this.stage.model.marksAreFollowed;
-    this.endGuess();
+  private markLate(mark: () => void): void {
+    const { provider, stage } = this;
+    provider.sources.loadsUntil = Math.max(provider.sources.loadsUntil, stage.now() + MARK_AFTER);
+    this.onLoaded = mark;
+    this.wait(MARK_AFTER);
   }
 
   changed(change: Change): void {
@@ -129,7 +120,7 @@ export class Feed implements TableFeed {
     provider.sources.losses++;
     this.queue = [];
     subscription.gap();
-    if (provider.style === 'unmarked' || stage.dice.chance(0.6)) return;
+    if (provider.style === 'late' || stage.dice.chance(0.6)) return;
     this.queue = this.state();
     this.onLoaded = () => subscription.loaded();
     this.send();
@@ -143,7 +134,6 @@ export class Feed implements TableFeed {
   /** Called when the provider's process has died. */
   crashed(): void {
     this.provider.sources.followers.delete(this);
-    this.endGuess();
   }
 
   private reportSource(): void {
@@ -175,7 +165,7 @@ export class Feed implements TableFeed {
     this.send();
   }
 
-  /** Interrupts the load for longer than a dispatcher waits for an unknown provider, or hangs for much longer. */
+  /** Interrupts the load for longer than `loadWait`, or hangs for much longer. */
   private pause(): void {
     const { stage, provider } = this;
     const hangs = stage.dice.chance(0.25);
@@ -200,7 +190,6 @@ export class Feed implements TableFeed {
       } else if (this.sendChange(change)) {
         this.run.heardAt = stage.now();
         if (this.onLoaded !== undefined) this.run.loadedAt = stage.now();
-        else if (this.run.hasReturnedEarly) this.run.loadedAt ??= stage.now();
         this.run.last = change.removed ? undefined : change.value;
         this.queue.shift();
       } else if (this.provider.style === 'careless') this.drop();

@@ -12,12 +12,6 @@ import { CODES, TABLES } from './stage.js';
 
 /** Longer than a table's longest backoff, in virtual milliseconds. */
 const RECOVER_WITHIN = 35_000;
-/**
- * After a handler has returned in an outage, "an open table can stay `stale` for a further minute"
- * (provider-reference.md). The minute follows "at most three times `loadWait`" (inferred-tables.md), which also
- * applies it to keys after an empty return.
- */
-const UNMARKED_WITHIN = 3 * 3000 + 60_000;
 
 interface Watched {
   readonly user: User;
@@ -123,13 +117,7 @@ export class LiveTables {
     const isLagging = ({ table, user }: Watched) => table.status !== 'live' && this.isOwed(user);
     const lagging = () => open.find(isLagging);
     await world.until(RECOVER_WITHIN, 500, () => lagging() === undefined && model.disagreement() === undefined);
-    const isOverdue = ({ view }: Watched) => world.now > (model.unmarkedLoadAt(view) ?? -Infinity) + UNMARKED_WITHIN;
-    if (lagging() !== undefined) model.count('tables that waited a minute for a marker');
-    while (lagging() !== undefined) {
-      const overdue = open.filter(isLagging).find(isOverdue);
-      if (overdue !== undefined) return `${overdue.view.name} has not become live again`;
-      await world.run(world.now + 500);
-    }
+    if (lagging() !== undefined) return `${lagging()!.view.name} has not become live again`;
     assert.equal(model.disagreement(), undefined);
     for (const { table, copy, user } of open) {
       assert.deepEqual(copy, new Map(table));

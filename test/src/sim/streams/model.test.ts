@@ -121,14 +121,3 @@ test('the rows of a standby excuse only an overflow of a small outbox, while the
   ];
   assert.deepEqual(others.filter(isPermitted), []);
 });
-
-test('only a table that was open before its current handler returned in an outage may wait for a marker', () => {
-  const { model, clock, open } = setUp();
-  const view = open('table');
-  clock.now = 1;
-  Object.assign(model.startRun('s'), { hasReturnedEarly: true, loadedAt: 5 });
-  assert.equal(model.unmarkedLoadAt(view), 5);
-  assert.equal(model.unmarkedLoadAt(open('table')), undefined);
-  model.startRun('s').loadedAt = 6;
-  assert.equal(model.unmarkedLoadAt(view), undefined);
-});

@@ -77,8 +77,6 @@ export interface Run {
   last?: Value | undefined;
   /** Time at which the run last sent a part of a table's initial state. */
   loadedAt?: number;
-  /** Whether the handler marks its keys only by returning, and has returned after `stale()` or before its first key. */
-  hasReturnedEarly?: boolean;
 }
 
 export interface Reader {
@@ -134,9 +132,7 @@ export class Model {
   private hasHadCause = false;
   /** Whether the providers have reported an outage, whose end is a gap in events. */
   hasHadOutage = false;
-  /** Whether losses at the provider have been the only reason for a table's handler to start over. */
-  hasOnlyLosses = true;
-  /** The tables that may keep deleted keys, because a provider has started over without marking the end of its keys. */
+  /** The tables that may keep deleted keys, because one of several providers has lost a tombstone. */
   readonly unmarked = new Set<string>();
   /** The changes of each key of each table at its source, oldest first. A deletion has no value. */
   readonly changes = new Map<string, Map<string, { at: number; value: Value | undefined }[]>>();
@@ -175,12 +171,6 @@ export class Model {
   disturb(cause: string, kinds: readonly Kind[] = ['table', 'answer', 'visit']): void {
     for (const kind of kinds) this.causes[kind].push(cause);
     this.hasHadCause = true;
-    if (kinds.includes('table') && cause !== LOSS) this.hasOnlyLosses = false;
-  }
-
-  /** Whether the providers' dispatcher has always retained keys, and so has taken notice of their marks. */
-  get marksAreFollowed(): boolean {
-    return this.tiers[0]!.every(({ keep }) => keep === 'lastPerKey');
   }
 
   calm(): void {
@@ -438,12 +428,6 @@ export class Model {
     if (reason !== 'overflow' || !reader.isSlow || !this.settings(reader.tier).overflowsOnFailover) return false;
     const since = this.now() - this.propagation;
     return this.runs.some(({ startedAt, loadedAt = -Infinity }) => startedAt > openedAt && loadedAt >= since);
-  }
-
-  /** Returns when a view's current handler sent its keys, if it started later than the view and returned early. */
-  unmarkedLoadAt({ stream, openedAt }: View): number | undefined {
-    const run = this.runs.findLast((each) => each.stream === stream && each.downSince === Infinity);
-    return run?.hasReturnedEarly && run.startedAt > openedAt ? run.loadedAt : undefined;
   }
 
   /** Whether a relay that needs all rows of an answer can join after rows that the first tier does not retain. */

@@ -20,8 +20,6 @@ export class ModelProvider {
   /** Number of handler calls that have not ended. */
   running = 0;
   isResponsive = true;
-  /** Whether the table handler has marked the end of its keys, so that dispatchers wait for it from now on. */
-  isKnown = false;
 
   /** @param reportsLive Whether the provider calls `live()` regularly. */
   constructor(

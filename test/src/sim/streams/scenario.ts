@@ -31,10 +31,10 @@ export type Trouble = (typeof TROUBLES)[number];
  * - `careful` ones retry every response, and mark the end of their keys soon.
  * - `careless` ones ignore the result of `respond`, and send their keys in a plain loop before they return.
  * - `slow` ones pause or hang in the middle of their keys.
- * - `unmarked` ones never mark the end of their keys.
+ * - `late` ones mark the end of their keys only after `loadWait`.
  * - `declared` ones use `provideTable`, and have their own range of seeds.
  */
-export const STYLES = ['careful', 'careless', 'slow', 'unmarked'] as const;
+export const STYLES = ['careful', 'careless', 'slow', 'late'] as const;
 export type Style = (typeof STYLES)[number] | 'declared';
 
 export const OVERFLOWS = ['dropOldest', 'latest', 'disconnect', 'block'] as const;

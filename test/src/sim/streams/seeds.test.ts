@@ -77,14 +77,11 @@ for (const seed of [300_219, 300_667, 300_768]) {
     assertAgreement(1, { 'gaps in tables': 1 }, seed));
 }
 
-for (const seed of [300_385, 300_413, 300_538, 300_826]) {
-  test(`a table is live a minute after the keys of a handler that has returned in an outage (seed ${seed})`, () =>
-    assertAgreement(1, { 'tables that waited a minute for a marker': 1 }, seed));
+for (const seed of [300_385, 300_413, 300_538, 300_826, 301_432]) {
+  test(`a table is live after the marker of a handler that has returned without its keys (seed ${seed})`, () =>
+    assertAgreement(1, {}, seed));
 }
 
 test('a node still measures its link after the owner has sent a MARK (seed 1759)', () => assertAgreement(1, {}, 1759));
 
 test('an edge trusts the second node of a silent stream once (seed 301116)', () => assertAgreement(1, {}, 301_116));
-
-test('a table is live a minute after the first key of a standby that has returned without any (seed 301432)', () =>
-  assertAgreement(1, { 'tables that waited a minute for a marker': 1 }, 301_432));

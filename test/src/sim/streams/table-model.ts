@@ -6,8 +6,6 @@ export class TableModel {
   horizon = 0;
   /** Time until which changes may be delayed although no status is. */
   private dataLagsUntil = 0;
-  /** The loads that a dispatcher cannot know to wait for, by the time at which they finish. */
-  private readonly guesses = new Set<{ stream: string; until: number }>();
 
   /** @param propagation The longest time that a message takes through all tiers without faults, in milliseconds. */
   constructor(
@@ -20,24 +18,11 @@ export class TableModel {
     this.dataLagsUntil = Math.max(this.dataLagsUntil, this.now() + ms);
   }
 
-  /**
-   * Records the start of a load by a provider that is not known to mark its keys, and returns the function to call at
-   * its end. If anything delays such a load, a table may become live too early.
-   */
-  guess(stream: string): () => void {
-    const guess = { stream, until: Infinity };
-    this.guesses.add(guess);
-    return () => {
-      guess.until = Math.min(guess.until, this.now());
-    };
-  }
-
   /** Moves the horizon. Call this after every step. */
   advance(): void {
     const now = this.now();
     if (now <= Math.max(this.model.statusLagsUntil, this.dataLagsUntil)) return;
     this.horizon = now - this.propagation;
-    for (const guess of this.guesses) if (guess.until < this.horizon) this.guesses.delete(guess);
   }
 
   /**
@@ -46,8 +31,6 @@ export class TableModel {
    */
   disagreement(view: View, has: (key: string) => boolean, horizon: number, removes: boolean): string | undefined {
     const { model } = this;
-    const isDelayed = this.horizon < this.now() - this.propagation;
-    if (isDelayed && [...this.guesses].some(({ stream }) => stream === view.stream)) return undefined;
     const roles = model.roleFilters(view, horizon, horizon);
     for (const [key, changes] of model.changes.get(view.stream) ?? []) {
       const first = changes.findLastIndex(({ at }) => at <= horizon);

@@ -1,5 +1,5 @@
 import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
-import { retryBackoff } from '../../../options/tables/streams.js';
+import { LOAD_WAIT, retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
 import type { BudgetQueue } from '../budget-queue.js';
@@ -15,6 +15,7 @@ import { compileMatch } from '../pointer.js';
 import { Selector, traceItems, unreadable } from '../selector.js';
 import { SourceError, Timeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
+import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
 import { sendLine } from './response.js';
 
@@ -33,6 +34,7 @@ export class CommandFeed implements FeedReader {
   readonly feed: Feed;
   /** Undefined if every line is a response as it is. */
   private readonly selection: { readonly selector: Selector; readonly topics: Topics } | undefined = undefined;
+  private readonly wait: LineWait | undefined = undefined;
   private readonly startsSnapshot: ((line: unknown) => boolean) | undefined;
   /** The command that has been started before the stream was accepted. */
   private first: Run | undefined = undefined;
@@ -55,6 +57,13 @@ export class CommandFeed implements FeedReader {
       );
       this.selection = { selector: new Selector(service, maxKeysOf(service) > 0), topics };
       topics.add('', outlet);
+    } else {
+      outlet.load.begin();
+      this.wait = new LineWait(
+        service.loadWait ?? LOAD_WAIT,
+        () => outlet.load.end('silence'),
+        () => outlet.isStale,
+      );
     }
     this.feed = new Feed(this, this.selection?.topics ?? outputOf(outlet), {
       ...parts,
@@ -67,6 +76,7 @@ export class CommandFeed implements FeedReader {
 
   close(): void {
     this.first?.stop();
+    this.wait?.stop();
     this.selection?.topics.remove('', this.outlet);
     this.feed.close();
   }
@@ -139,7 +149,7 @@ export class CommandFeed implements FeedReader {
     const { context, statistics } = this.parts;
     statistics.messages++;
     if (selection === undefined) {
-      const sending = sendLine(outlet.subscription, line);
+      const sending = sendLine(outlet.subscription, line, this.wait);
       outlet.hasDelivered = true;
       feed.handled();
       return sending && feed.waitFor(sending);
@@ -176,7 +186,7 @@ export class CommandFeed implements FeedReader {
   }
 }
 
-/** The output of a command whose lines are responses as they are, and whose state is complete after `loadWait`. */
+/** The output of a command whose lines are responses as they are. */
 const outputOf = (outlet: Outlet): FeedOutput => ({
   outlets: [outlet],
   sole: outlet,

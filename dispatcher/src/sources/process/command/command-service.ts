@@ -1,8 +1,10 @@
 import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher';
+import { LOAD_WAIT } from '../../../options/tables/streams.js';
 import type { RunningCommand } from '../io.js';
 import { fillArguments } from './arguments.js';
 import { Launcher, requestVariables } from './launcher.js';
+import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
 import { sendLine } from './response.js';
 
@@ -52,12 +54,18 @@ export class CommandService {
   }
 }
 
+function waitForKeys(subscription: Subscription): LineWait {
+  subscription.reportLoading!(true);
+  return new LineWait(LOAD_WAIT, () => subscription.reportLoading!(false, true));
+}
+
 /** Sends each output line of a command as a response, then ends the stream with the exit code. Never rejects. */
 async function forward({ stdout, exited }: RunningCommand, subscription: Subscription): Promise<void> {
+  const wait = subscription.isTable ? waitForKeys(subscription) : undefined;
   try {
     const splitter = new LineSplitter(defaultSessionLimits.maxMessage);
     for await (const chunk of stdout) {
-      for (const line of splitter.push(chunk)) await sendLine(subscription, line);
+      for (const line of splitter.push(chunk)) await sendLine(subscription, line, wait);
     }
     const rest = splitter.rest();
     if (rest !== undefined) await sendLine(subscription, rest);
@@ -67,5 +75,7 @@ async function forward({ stdout, exited }: RunningCommand, subscription: Subscri
     const tooLarge =
       error instanceof RangeError || (error instanceof TrunklineError && error.code === 'MESSAGE_TOO_LARGE');
     subscription.end({ code: tooLarge ? 'MESSAGE_TOO_LARGE' : 'HANDLER_FAILED', message: (error as Error).message });
+  } finally {
+    wait?.stop();
   }
 }

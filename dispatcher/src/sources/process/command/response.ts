@@ -1,5 +1,6 @@
 import { type AttributeValue, readJson, TrunklineError } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
+import type { LineWait } from './line-wait.js';
 
 const OPENING_BRACE = 0x7b;
 const MAX_UINT = 2n ** 64n - 1n;
@@ -11,9 +12,10 @@ const MIN_INT = -(2n ** 63n);
  * backpressure.
  * @throws TrunklineError MESSAGE_TOO_LARGE
  */
-function respondLine(subscription: Subscription, line: Uint8Array): boolean {
+function respondLine(subscription: Subscription, line: Uint8Array, wait?: LineWait): boolean {
   const fields = objectOf(line);
   if (fields === undefined) return subscription.respond(line);
+  if (typeof fields.key === 'string') wait?.add(fields.key);
   try {
     return subscription.respond(line, { json: true, ...metaOf(fields) });
   } catch (error) {
@@ -54,12 +56,14 @@ function isAttribute(value: unknown): value is AttributeValue {
  * Sends one line, waiting while the dispatcher applies backpressure. The command's pipe then fills and blocks the
  * command, so no line is dropped.
  */
-export function sendLine(subscription: Subscription, line: Uint8Array): Promise<void> | undefined {
-  return respondLine(subscription, line) ? undefined : retry(subscription, line);
+export function sendLine(subscription: Subscription, line: Uint8Array, wait?: LineWait): Promise<void> | undefined {
+  return respondLine(subscription, line, wait) ? undefined : retry(subscription, line, wait);
 }
 
 /** Retries sending a line each time backpressure clears, until the line is sent. Rejects if the subscription ends. */
-async function retry(subscription: Subscription, line: Uint8Array): Promise<void> {
+async function retry(subscription: Subscription, line: Uint8Array, wait?: LineWait): Promise<void> {
+  if (wait !== undefined) wait.isBlocked = true;
   do await subscription.drained();
   while (!respondLine(subscription, line));
+  if (wait !== undefined) wait.isBlocked = false;
 }

@@ -147,6 +147,7 @@ for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
     const first = read();
     const source = await site.source();
     source.respond('one', { key: 'a' });
+    source.loaded();
     assert.equal(await first, 'one live');
     source.respond('two', { key: 'a' });
     await site.arrived(1, 2);

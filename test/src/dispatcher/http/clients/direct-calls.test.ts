@@ -88,6 +88,7 @@ test('a direct read gives what a subscription gives, for random histories, filte
   for (const code of [1, 2, 3]) {
     client.subscribe(code, {}, () => {});
     const source = await site.source(code - 1);
+    source.loaded();
     for (let count = 1; count <= 40; count++) {
       const meta = { key: dice.pick(['x', 'y', 'z']), tag: dice.pick(['a', 'b']) };
       source.respond({ count }, { ...meta, removed: dice.chance(0.25) });
