@@ -165,7 +165,7 @@ export class Scene {
         { code: OTHER },
         { code: KEYED, keep: 'lastPerKey', loadWait: '10m' },
         { code: CACHED, cache: '10m' },
-        { code: PUSHED, push: true, params: { properties: { user: { type: 'string' } }, required: ['user'] } },
+        { code: PUSHED, push: true, params: { properties: { user: { type: 'string' } } } },
         { code: QUEUE, kind: 'queue', storage: 'memory', retry: 'immediate', ackTimeout: '10m', ...queue },
         { code: SMALL_QUEUE, kind: 'queue', storage: 'memory', maxMessages: 2 },
       ],
