@@ -14,6 +14,8 @@ export interface HostLane extends LaneView {
   logFailure(error: unknown): void;
   /** Sends a gap to the subscribers. */
   reportLoss(): void;
+  /** Sends a gap to the subscribers for which a replaced response is a lost event. */
+  reportReplaced(): void;
 }
 
 /** A registered symbol, because a module may import another copy of the package than the dispatcher's. */

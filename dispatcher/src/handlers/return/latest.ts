@@ -1,5 +1,6 @@
 import { messageKey, OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
-import type { LaneDelivery, LaneView, ReturnHandler } from '../handlers.js';
+import type { HostLane } from '../adapter/host.js';
+import type { LaneDelivery, ReturnHandler } from '../handlers.js';
 
 /**
  * Limits on the number of message keys tracked and the bytes held back by one rate limiter. Above either limit, the
@@ -16,7 +17,7 @@ const MAX_EVICTIONS = 5000;
  */
 export const latest: ReturnHandler = {
   check: (options) => (options.rate > 0 ? undefined : 'the return handler "latest" requires a rate above 0'),
-  open: (lane, options) => new Latest(lane, 1000 / options.rate),
+  open: (lane, options) => new Latest(lane as HostLane, 1000 / options.rate),
 };
 
 interface KeyState {
@@ -35,10 +36,12 @@ class Latest implements LaneDelivery {
   private readonly keys = new Map<string, KeyState>();
   private pendingCount = 0;
   private pendingBytes = 0;
+  /** Whether a response has been replaced since the last one was sent. */
+  private hasReplaced = false;
   private wakeAt = Number.POSITIVE_INFINITY;
 
   constructor(
-    private readonly lane: LaneView,
+    private readonly lane: HostLane,
     private readonly interval: number,
   ) {}
 
@@ -61,7 +64,7 @@ class Latest implements LaneDelivery {
     if (key.pending === undefined) {
       this.pendingCount++;
       if (key.due < this.wakeAt) this.wake(key.due, now);
-    }
+    } else this.hasReplaced = true;
     this.pendingBytes += end - start - (key.pending?.length ?? 0);
     key.pending = buffer.slice(start, end);
     if (this.pendingBytes > MAX_PENDING_BYTES) this.releaseOldest(now);
@@ -145,6 +148,10 @@ class Latest implements LaneDelivery {
   }
 
   private send(buffer: Uint8Array, start: number, end: number): void {
+    if (this.hasReplaced) {
+      this.hasReplaced = false;
+      this.lane.reportReplaced();
+    }
     const { members } = this.lane;
     for (let index = 0; index < members.length; index++) members[index]!.send(buffer, start, end, 1);
   }

@@ -19,6 +19,8 @@ export class OutboxEntry {
   isReserved = false;
   /** Whether the subscriber lacks the response's key until the entry is sent. */
   addsKey = false;
+  /** Whether an event directly before the response has been replaced, which is reported when the response is sent. */
+  followsLoss = false;
   /** Time since which the responses, or those that they have replaced, have been waiting, in ms. */
   since = 0;
   /** Number of responses that were skipped before these, which is reported when they are sent. */
@@ -98,6 +100,13 @@ export class OutboxEntry {
     this.newer = entry;
     if (older !== undefined) older.newer = this;
     entry.older = this;
+  }
+
+  /** The subscriber's next entry that holds responses. */
+  get nextResponse(): OutboxEntry | undefined {
+    let next = this.newer;
+    while (next?.count === 0) next = next.newer;
+    return next;
   }
 
   get isTombstone(): boolean {

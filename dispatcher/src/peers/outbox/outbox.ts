@@ -303,11 +303,14 @@ export class Outbox extends EntryQueue implements SnapshotOutbox, SkippingOutbox
     const key = messageKey(buffer, at);
     const older = this.latest?.get(member)?.get(key);
     const isRemoval = (buffer[at + OFFSET.flags]! & Flag.REMOVED) !== 0;
+    const isLoss = older !== undefined && member.readsEvents === true;
+    const next = isLoss ? older.nextResponse : undefined;
     if (older !== undefined) {
+      if (next !== undefined) next.followsLoss = true;
       this.discard(older);
       this.conflate(member);
       if (this.ending) return;
-      if (older.addsKey && isRemoval) {
+      if (older.addsKey && isRemoval && !isLoss) {
         this.conflate(member);
         member.dequeued?.();
         return;
@@ -319,6 +322,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox, SkippingOutbox
     }
     const entry = this.enqueue(member, buffer, at, end, 1, undefined, key);
     if (older !== undefined) entry.since = older.since;
+    entry.followsLoss = isLoss && next === undefined;
     entry.addsKey = older?.addsKey ?? (!isRemoval && member.addsKey?.(readU53(buffer, at + OFFSET.sequence)) === true);
     this.rememberKey(member, key, entry);
   }
@@ -525,6 +529,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox, SkippingOutbox
     }
     this.droppedBytes = 0;
     this.slabs = undefined;
+    if (entry.followsLoss) member.reportReplaced?.();
     this.send(member, buffer, start, end, entry.count);
     member.dequeued?.(entry.since);
   }

@@ -32,6 +32,10 @@ export interface Recipient {
   reportSkipped?(count: number): void;
   /** Called before buffered responses are sent to a subscriber that may skip. */
   dequeuing?(entry: OutboxEntry): void;
+  /** Whether each response matters, so that a replaced one needs a gap. */
+  readonly readsEvents?: boolean;
+  /** Sends that gap at once. */
+  reportReplaced?(): void;
   /** Counts dropped responses at the moment they are dropped. */
   miss(count: number): void;
   /** Counts the bytes of responses that a shutdown drops because the session has already been sent BYE. */

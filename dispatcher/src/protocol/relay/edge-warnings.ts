@@ -33,15 +33,11 @@ function keepLoss({ keep, inherits }: ServiceDefinition, facts: ServiceFacts): s
 
 /** Returns what each option loses, with its remedy. */
 function lossesOf(service: ServiceDefinition, facts: ServiceFacts): string[] {
-  const { cache, overflow, returnHandlers, retry } = service;
+  const { cache, retry } = service;
   const isEvents = facts.serves === 'events';
-  const skips = (option: string) =>
-    `the default in "${option}" is "latest", which skips events without a gap: list another first`;
   return [
     keepLoss(service, facts),
     isEvents && cache !== undefined && '"cache" replays old events in place of new ones: remove it',
-    isEvents && overflow[0] === 'latest' && skips('overflow'),
-    isEvents && returnHandlers[0] === 'latest' && skips('returnHandlers'),
     facts.serves === 'calls' &&
       retry !== undefined &&
       '"retry" can run a failed call again: set it only where the providers connect',

@@ -20,6 +20,7 @@ import type { Stream } from '../stream.js';
 import { logHandlerFailure, reportHandlerLoss } from './handler-failures.js';
 import type { StreamMember } from './member.js';
 import { MemberList } from './member-list.js';
+import { reportReplaced } from './replaced-events.js';
 import { VisibleKeys } from './visible-keys.js';
 
 export interface LaneOptions extends ReturnOptions {
@@ -442,6 +443,10 @@ export class SpecialLane extends Lane implements HostLane, TimerOwner {
 
   reportLoss(): void {
     reportHandlerLoss(this);
+  }
+
+  reportReplaced(): void {
+    reportReplaced(this);
   }
 
   now(): number {

@@ -15,6 +15,7 @@ import { gapMessage, NOWHERE } from './announcements.js';
 import { DeliveryCounter } from './delivery-counter.js';
 import type { Lane } from './lane.js';
 import { reportLateness, reportRound, reportWait } from './lateness.js';
+import { readsEvents } from './replaced-events.js';
 import { forgetTableRequest, reviewLinks, reviewSkipping, type Skipping, skipGaps } from './skipping.js';
 
 /**
@@ -382,12 +383,21 @@ export class StreamMember extends TrackedRequests implements LaneMember, Subscri
     if (this.counter !== undefined) this.counter.conflatedAt = --this.counter.count;
     const { service, answerLog } = this.lane.stream;
     service.totals.conflated++;
-    // Conflation is not reported, except once for an answer, which must not look whole. A relay may cache or filter the
+    if (this.readsEvents) return;
+    // Other conflation is not reported, except once for an answer, which must not look whole. A relay may cache or filter the
     // responses as an answer even if this dispatcher does not.
     const run = answerLog ?? (this.isRelay ? this.lane.stream.generation : undefined);
     if (run === undefined || reportedRuns.get(this) === run) return;
     reportedRuns.set(this, run);
     this.sendControl(gapMessage(this.lane, { ...NOWHERE, reason: 'overflow' }));
+  }
+
+  get readsEvents(): boolean {
+    return readsEvents(this);
+  }
+
+  reportReplaced(): void {
+    this.peer.session.sendEncoded(gapMessage(this.lane, { ...NOWHERE, reason: 'overflow' }));
   }
 
   /** Whether a connected client has marked all its requests as calls. A relay's call can gain subscribers. */

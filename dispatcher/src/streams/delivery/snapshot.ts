@@ -14,6 +14,7 @@ import { handlerLossAt } from './handler-failures.js';
 import { type Joining, needsOnlyResult, type Start } from './joining.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
+import { noteReader } from './replaced-events.js';
 import { decideResumption, isResuming, type Loss, type Resumption } from './resumption.js';
 import { reviewSkipping, skipModeOf } from './skipping.js';
 import { StreamSnapshot } from './stream-snapshot.js';
@@ -42,6 +43,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   const { stream } = lane;
   if (counter !== undefined && counter.joinedAt < 0) counter.start(stream.sequence, lane.delaysResponses);
   reviewSkipping(member, isDuplicate || member.requestCount > 1);
+  if (!isDuplicate) noteReader(member, start);
   const roleFilter = roleFilterOf(member);
   lane.keys?.accepted(roleFilter);
   // A reader of the latest value must learn whether its role hides the result.
