@@ -54,25 +54,33 @@ class Skipper:
         self.is_late = False
         self._buffer = buffer
         self._ready = ready
-        self._is_shown_live = False
+        # The last status that has left the buffer.
+        self._due = Status("waiting")
         self.has_late_arrivals = False
+        self._is_gathering = False
         # The last chunk in `ready`, if the application may be slow to take it.
         self._handed: Chunk | None = None
         self._timer: asyncio.TimerHandle | None = None
 
     def arrived(self, chunk: Chunk, now: float) -> None:
-        self.has_late_arrivals |= chunk.age(now) > BEHIND
+        """Called before a chunk is buffered. A reader that has messages to take is not held up."""
+        if chunk.age(now) > BEHIND and (self._is_gathering or not any(each.has_messages for each in self._buffer)):
+            self.has_late_arrivals = True
 
     async def gather(self) -> None:
         """Waits for the newer responses that follow those which have arrived late."""
-        for _ in range(GATHER_PAUSES):
-            if not self.has_late_arrivals:
-                return
-            self.has_late_arrivals = False
-            await asyncio.sleep(GATHER_PAUSE)
+        self._is_gathering = True
+        try:
+            for _ in range(GATHER_PAUSES):
+                self.has_late_arrivals = False
+                await asyncio.sleep(GATHER_PAUSE)
+                if not self.has_late_arrivals:
+                    return
+        finally:
+            self._is_gathering = self.has_late_arrivals = False
 
     def hand_over(self, is_throttled: bool) -> int:
-        """Fills the empty `ready` from the buffer, and returns the size of the messages that have left the buffer."""
+        """Moves the next events to the empty `ready`. Returns the size of the messages that have left the buffer."""
         self._handed = None
         if not self.is_enabled:
             self.set_late(False)
@@ -83,13 +91,17 @@ class Skipper:
         if self._buffer[0].has_messages:
             return released + self._hand_over_messages()
         event = self._buffer.popleft().events[0]
+        was_late = self.is_late and (self._due.state == "live" or self._due is LATE)
         self._note(event)
-        self._ready.append(LATE if isinstance(event, Status) and self._is_shown_live and self.is_late else event)
+        if not (self.is_late and isinstance(event, Status) and (event.state == "live" or event is LATE)):
+            self._ready.append(event)
+        elif not was_late:
+            self._ready.append(LATE)
         return released
 
     def _note(self, event: Event) -> None:
         if isinstance(event, Status):
-            self._is_shown_live = event.state == "live"
+            self._due = event
 
     def _hand_over_all(self) -> int:
         total = 0
@@ -163,7 +175,7 @@ class Skipper:
         return len(list(itertools.islice(messages, 2))) == 2
 
     def set_late(self, is_late: bool) -> None:
-        if is_late != self.is_late and self._is_shown_live:
+        if is_late != self.is_late and self._due.state == "live":
             self._handed = None
             self._ready.append(LATE if is_late else Status("live"))
         self.is_late = is_late

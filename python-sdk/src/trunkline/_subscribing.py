@@ -131,30 +131,33 @@ class Stream(Reader):
         """Waits until `ready` has an event, and returns false at the end of the stream. Cancelling loses nothing."""
         if self.begin_read():
             self._reopen()
-        if self.skipper.has_late_arrivals:
-            await self.skipper.gather()
-        if not self.ready and not self._buffer:
-            self.skipper.set_late(False)
-        if deadline is not None and not self.ready and not self._buffer:
-            try:
-                async with asyncio.timeout(deadline - monotonic()):
-                    return await self.fill()
-            except TimeoutError:
-                raise timed_out(f"no message from service {self.code} arrived in time") from None
-        while not self.ready and not self._buffer:
-            if self.failure is not None:
+        skipper = self.skipper
+        while not self.ready:
+            if skipper.has_late_arrivals:
+                await skipper.gather()
+            elif self._buffer:
+                self._past_epochs = self._unread_epochs()
+                total = skipper.hand_over(self.backlog.is_throttled)
+                self._trailing_events = min(self._trailing_events, len(self._buffer))
+                self.table.flow.release(self.backlog, total)
+            elif skipper.is_late:
+                skipper.set_late(False)
+            elif self.failure is not None:
                 raise self.failure
-            if self.is_ended:
+            elif self.is_ended:
                 return False
-            await self.wait_for_change()
-            if self.skipper.has_late_arrivals:
-                await self.skipper.gather()
-        if not self.ready:
-            self._past_epochs = self._unread_epochs()
-            total = self.skipper.hand_over(self.backlog.is_throttled)
-            self._trailing_events = min(self._trailing_events, len(self._buffer))
-            self.table.flow.release(self.backlog, total)
+            elif deadline is None:
+                await self.wait_for_change()
+            else:
+                await self._wait_until(deadline)
         return True
+
+    async def _wait_until(self, deadline: float) -> None:
+        try:
+            async with asyncio.timeout(deadline - monotonic()):
+                await self.wait_for_change()
+        except TimeoutError:
+            raise timed_out(f"no message from service {self.code} arrived in time") from None
 
     @property
     def epoch(self) -> bytes:

@@ -57,13 +57,16 @@ export class Backlog implements TimerOwner {
     private readonly context: SessionContext,
   ) {}
 
-  /** Called before each run of responses. */
-  arriving(session: Session, since: number): void {
+  /**
+   * Called before each run of responses.
+   * @param waits Whether earlier messages are queued, whose reader must not be held up.
+   */
+  arriving(session: Session, since: number, waits: boolean): void {
     this.session = session;
     this.since = since;
     if (session.lastReceived - since <= BEHIND) return;
     this.hasGathered = true;
-    if (this.gathering !== undefined) return;
+    if (this.gathering !== undefined || waits) return;
     this.pauses = 0;
     this.gathering = new Timer(this);
     this.context.timers.start(this.gathering, GATHER_PAUSE);

@@ -1,4 +1,4 @@
-import { Fifo, isThenable, Timer, type Timers, type TrunklineError } from '@trunkline/proto/internal';
+import { Fifo, isThenable, type Session, Timer, type Timers, type TrunklineError } from '@trunkline/proto/internal';
 import { type LoopSource, MessageIterator } from '../iterator.js';
 import { hold, Message, release, stamp } from '../message.js';
 import type { Backlog, Item } from './backlog.js';
@@ -87,6 +87,11 @@ export abstract class Delivery implements LoopSource<Message> {
   private push(item: Item): void {
     this.queue ??= new Fifo();
     this.queue.push(item);
+  }
+
+  /** Called before each run of responses, with the time at which they were current. */
+  arriving(session: Session, since: number): void {
+    this.backlog?.arriving(session, since, this.waits);
   }
 
   /** @param sequence The message's sequence number, which the caller has already decoded. */

@@ -186,8 +186,10 @@ interface Position {
 /** What the application has been told, while the messages that it receives may be late. */
 interface Lateness {
   readonly isLate: boolean;
-  /** Whether the last status that was due, in order with the messages, was `live`. */
-  isShownLive: boolean;
+  /** The last status that was due, in order with the messages. */
+  due: SubscriptionState;
+  /** Emits a status event, unless it repeats that the client is behind. */
+  show(event: StatusEvent): void;
 }
 
 export interface SubscriptionOwner {
@@ -406,7 +408,8 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
   static readonly #Inside = class extends Delivery implements SubscriptionInput, Position, Lateness, BacklogOwner {
     sequence = 0;
     generation = 0;
-    isShownLive = false;
+    due: SubscriptionState = 'pending';
+    isShownBehind = false;
     isQuiet = false;
     /** While the responses arrive late, the stream's own state. A stale stream keeps its own reason. */
     hidden: 'live' | 'stale' | undefined = undefined;
@@ -481,10 +484,6 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
       if (backlog !== undefined) this.drain();
     }
 
-    arriving(session: Session, since: number): void {
-      this.backlog?.arriving(session, since);
-    }
-
     get isLate(): boolean {
       return this.backlog?.isLate === true;
     }
@@ -503,10 +502,16 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
 
     lateChanged(): void {
       const { subscription, isLate, generation } = this;
-      if (!this.isShownLive || this.isOver) return;
+      if (this.due !== 'live' || this.isOver) return;
       const state = isLate ? 'stale' : 'live';
       subscription.emit('state', state);
-      if (!this.isOver) subscription.emit('status', { state, reason: isLate ? BEHIND : '', generation });
+      if (!this.isOver) this.show({ state, reason: isLate ? BEHIND : '', generation });
+    }
+
+    show(event: StatusEvent): void {
+      const repeats = this.isShownBehind && event.reason === BEHIND && this.isLate;
+      this.isShownBehind = event.reason === BEHIND;
+      if (!repeats) this.subscription.emit('status', event);
     }
 
     kept(count: number, sequence: number): void {
@@ -581,13 +586,13 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     if (this.#state !== state) this.#move(state);
     const inside = this.#inside;
     if (this.#isUnnoticed('status')) {
-      inside.isShownLive = state === 'live';
+      inside.due = state;
       return;
     }
     const event: StatusEvent = { state, reason, generation: inside.generation };
     inside.event(() => {
-      inside.isShownLive = state === 'live';
-      this.emit('status', inside.isShownLive && inside.isLate ? { ...event, state: 'stale', reason: BEHIND } : event);
+      inside.due = state;
+      inside.show(state === 'live' && inside.isLate ? { ...event, state: 'stale', reason: BEHIND } : event);
     });
   }
 
@@ -605,7 +610,11 @@ export class Subscription extends Events<SubscriptionEvents> implements AsyncIte
     }
     this.#state = next;
     if (next === 'ended' || this.#isUnnoticed('state')) return;
-    this.#inside.event(() => this.emit('state', next === 'live' && this.#inside.isLate ? 'stale' : next));
+    const inside = this.#inside;
+    inside.event(() => {
+      if (!inside.isLate || next === 'disconnected') this.emit('state', next);
+      else if (inside.due === 'disconnected') this.emit('state', 'stale');
+    });
   }
 
   #end(error: TrunklineError): void {

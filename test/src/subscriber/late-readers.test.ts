@@ -176,6 +176,7 @@ test('values that have waited in the socket of a blocked process are skipped', a
   await advance(3000);
   assert.ok(reading.oldestLive <= 6000, `a live value was ${reading.oldestLive} ms old`);
   assert.ok(reading.numbers.length < 15);
+  assert.deepEqual(reading.states, ['live', 'stale', 'live']);
   assert.equal(reading.numbers.length + reading.skipped, ticker.sent);
   assert.deepEqual([reading.numbers.at(-1), reading.subscription.state], [ticker.sent, 'live']);
 });

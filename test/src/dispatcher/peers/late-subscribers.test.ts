@@ -195,7 +195,7 @@ test("a source's feed skips only if its service sets keep, also behind an edge",
   const feed = { name: 'api', path: '/feed', stream: 'sse' };
   assert.equal(await skips(feed), false);
   assert.equal(await skips(feed, VALUE), true);
-  assert.equal(await skips({ ...feed, key: '/id' }, { loadWait: '0s' }), true);
+  assert.equal(await skips({ ...feed, messages: { key: '/id' } }, { loadWait: '0s' }), true);
   assert.equal(await skips({ name: 'api', path: '/price', every: '1s' }), true);
 });
 
