@@ -140,8 +140,8 @@ const scenarios: Scenario[] = [
       await stage.act((subscription) => subscription.respond('x'));
     },
     sees: [
-      'accepted, live, stale: feed down, live, gap 0 source, x',
-      'accepted, stale: feed down, live, gap 0 source, x',
+      'accepted, live, stale: feed down, gap 0 source, live, gap 0 source, x',
+      'accepted, stale: feed down, gap 0 source, live, gap 0 source, x',
     ],
   },
   {
@@ -176,7 +176,7 @@ const scenarios: Scenario[] = [
       await stage.subscribe();
       await stage.noteOpenAfter(3000);
     },
-    sees: ['accepted, stale: busy, live, x', '1 of 2 open'],
+    sees: ['accepted, stale: busy, gap 0 history, live, x', '1 of 2 open'],
   },
   {
     what: 'a retryable refusal without retry ends the request',

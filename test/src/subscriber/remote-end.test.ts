@@ -57,5 +57,5 @@ test('a stream becomes stale when its provider leaves, and live when a provider 
   assert.deepEqual(said, ['live', 'first', 'stale']);
   system.provider().provide(100, (fresh) => void fresh.respond('again'));
   await system.settle();
-  assert.deepEqual(said, ['live', 'first', 'stale', 'live', 'again']);
+  assert.deepEqual(said, ['live', 'first', 'stale', 'gap 0 history', 'live', 'again']);
 });

@@ -106,7 +106,7 @@ export const faults: Record<string, Fault> = {
   },
   'treats every BYE as retryable': {
     caughtBy: 'subscriber: fails its subscriptions after a BYE that is not retryable',
-    reason: /timed out waiting for "error" \{"code":"KICKED"\}/,
+    reason: /expected "error" \{"code":"KICKED"\}/,
     driver: () => new WireFault({ reads: patched(Type.BYE, payload.bye, () => ({ retryable: true })) }),
   },
   'sends params as they were written': {

@@ -249,6 +249,7 @@ test('the return handler "latest" rate limits each key, delivers the newest valu
   assert.deepEqual(
     peer.take().map(({ type, body }) => [type, Number.parseInt(body, 10) || 0]),
     [
+      ['GAP', 0],
       ['RESPONSE', 13],
       ['END', 0],
     ],

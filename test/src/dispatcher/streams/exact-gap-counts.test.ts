@@ -75,7 +75,8 @@ test('responses conflated in the outbox do not count as lost', async () => {
     link.resume();
     await system.advance(POSITION_WAIT_MS);
     const { conflated } = system.server.dispatcher.core.counters;
-    assert.equal(lines.splice(0).length + conflated, 30);
+    assert.match(lines.at(-2)!, /^gap 0/);
+    assert.equal(lines.splice(0).length - 1 + conflated, 30);
     assert.ok(conflated > 15, `${conflated} replaced`);
     await whileDisconnected(system, client, () => send(source, 2, 0));
     assert.deepEqual(lines, ['gap 2 of 31-32'], JSON.stringify(options));
@@ -184,9 +185,9 @@ test('a key does not revert to an older value when the link fails right after a 
   await system.advance(50);
   for (const text of ['b1', 'b2', 'a2', 'a3']) send(text);
   await system.advance(60);
-  assert.deepEqual(lines, ['a1', 'b1', 'a3']);
+  assert.deepEqual(lines, ['a1', 'b1', 'gap 0 of 0-0', 'a3']);
   await whileDisconnected(system, client, () => {});
-  assert.deepEqual(lines, ['a1', 'b1', 'a3', 'b2']);
+  assert.deepEqual(lines.slice(4), ['b2']);
 });
 
 test('the gap count reflects what a custom return handler would have delivered', async () => {
