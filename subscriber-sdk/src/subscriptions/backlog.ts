@@ -88,21 +88,25 @@ export class Backlog implements TimerOwner {
     this.untilCheck = 0;
   }
 
+  /** Counts a buffered message that is about to be delivered, and returns whether to call `review`. */
+  isDue(): boolean {
+    return --this.untilCheck <= 0 || this.session?.lastReceived !== this.heardAt;
+  }
+
   /**
-   * Called before the first message of a buffer is delivered.
+   * Skips if the first message of a buffer is late.
    * @param queue The buffer that follows `buffer`, or `buffer` itself.
    * @param isOnly Whether no other reader of the subscription can be late.
    */
   review(buffer: Fifo<Item>, queue: Fifo<Item> | undefined, isOnly: boolean): void {
-    const heardAt = this.session?.lastReceived ?? 0;
-    if (--this.untilCheck > 0 && heardAt === this.heardAt) return;
     const now = this.context.clock.now();
     this.stride = now - this.checkedAt < 1 ? Math.min(MAX_STRIDE, this.stride * 2) : 1;
     this.untilCheck = this.stride;
     this.checkedAt = now;
-    this.heardAt = heardAt;
-    const buffers = queue === undefined || queue === buffer ? [buffer] : [buffer, queue];
+    this.heardAt = this.session?.lastReceived ?? 0;
     let next = buffer.peek() as Message;
+    if (!this.isLate && ageOf(next, now) <= BEHIND) return;
+    const buffers = queue === undefined || queue === buffer ? [buffer] : [buffer, queue];
     let skipped = 0;
     if (ageOf(next, now) > BEHIND && !next.snapshot && !this.round?.has(next)) {
       skipped = this.skip(buffers);

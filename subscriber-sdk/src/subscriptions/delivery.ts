@@ -245,7 +245,7 @@ export abstract class Delivery implements LoopSource<Message> {
   }
 
   review(buffer: Fifo<Item>): void {
-    this.backlog?.review(buffer, this.queue, this.iterators.length < 2);
+    if (this.backlog?.isDue()) this.backlog.review(buffer, this.queue, this.iterators.length < 2);
   }
 
   take(message: Message): boolean {

@@ -222,6 +222,7 @@ const uses: [what: string, feature: string, header: Header, body?: Uint8Array][]
   ['DETACH', 'detach', { type: 61, code: CALL, line: 1 }],
   ['SYNC for a request', 'callers', { type: 43, code: CALL, line: 1 }],
   ['IDLE', 'idle', { type: 44, code: STREAM, line: 1 }],
+  ['SKIP', 'skip', { type: 66, code: STREAM, line: 1 }],
   ['ROUTES', 'relay', { type: 41 }],
   ['RENEW', 'renew', { type: 58 }, encode('Renew', { token: 'token' })],
   ['the field declared', 'declared', { type: BASE.OFFER }, encode('Offer', { codes: [STREAM], declared: true })],
