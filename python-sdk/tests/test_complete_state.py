@@ -1,7 +1,6 @@
 """A table is live only while its state is complete (PROTOCOL.md §31)."""
 
 import asyncio
-import itertools
 import json
 import os
 import subprocess
@@ -12,16 +11,15 @@ from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pytest
-from support import KEYED, PATIENCE, PLAIN, in_loop, until, wait_until
+from support import KEYED, PATIENCE, in_loop, until, wait_until
 
 import trunkline
-from trunkline import Gap, Message, Response, SnapshotEnd, Status, TrunklineError, _payloads, sync
+from trunkline import Gap, Live, Message, Response, SnapshotEnd, Status, TrunklineError, _payloads, sync
 from trunkline._same_value import is_same_value
-from trunkline._session import Session
 from trunkline._table_state import TableState
-from trunkline._wire import NO_ROUTE, Frame, LoadPhase, Route, Type
+from trunkline._wire import Frame, LoadPhase, Route, Type
 
-# The dispatcher waits for the marker longer than any test runs.
+# No test runs long enough for a warning.
 PATIENT = [{"code": KEYED, "keep": "lastPerKey", "linger": "0s", "loadWait": "10m"}]
 
 SIGN_TOKENS = """
@@ -47,20 +45,6 @@ def states(monkeypatch):
             seen.append(current)
 
     monkeypatch.setattr(TableState, "_update_status", record)
-    return seen
-
-
-@pytest.fixture
-def loads(monkeypatch):
-    """Records the answers and LOAD messages that providers send, as the type's name and the service code."""
-    seen, send = [], Session.send
-
-    def record(session, kind, payload=None, route=NO_ROUTE):
-        if kind.name in ("ACCEPTED", "PROBE_REPLY", "LOAD"):
-            seen.append((kind.name, route.code))
-        send(session, kind, payload, route)
-
-    monkeypatch.setattr(Session, "send", record)
     return seen
 
 
@@ -266,58 +250,58 @@ async def test_a_subscription_beside_a_table_has_no_events_for_loads(address, n)
         assert [each for each in events if each is not Status] == [SnapshotEnd, Message]
 
 
+@pytest.mark.parametrize("is_blocking", [False, True])
 @in_loop
-async def test_a_restarted_dispatcher_waits_for_a_handler_that_has_marked_its_keys(start_dispatcher, states):
-    dispatcher = start_dispatcher(services=[{"code": KEYED, "keep": "lastPerKey", "loadWait": "0s"}])
-    async with trunkline.connect(dispatcher.address) as client:
-        source = Source(client, KEYED)
-        async with client.subscribe(KEYED):
-            await source.next_run()
-            await source.send(SnapshotEnd(), a=1, b=2)
-        dispatcher.restart()
-        async with client.table(KEYED) as table:
+async def test_only_a_later_live_confirms_the_value_of_an_earlier_run(start_dispatcher, is_blocking):
+    may_confirm = threading.Event()
+
+    async def first():
+        yield "closed"
+        await asyncio.Event().wait()
+
+    async def changes():
+        yield Live()
+        await asyncio.to_thread(may_confirm.wait, PATIENCE)
+        yield Live()
+        await asyncio.Event().wait()
+
+    def blocking_changes():
+        yield Live()
+        may_confirm.wait(PATIENCE)
+        yield Live()
+        trunkline.cancellation().wait()
+
+    dispatcher = start_dispatcher(services=[{"code": 1, "keep": "last", "loadWait": "50ms"}])
+    async with trunkline.connect(dispatcher.address) as client, client.subscribe(1) as subscription:
+        events = subscription.events()
+        client.provide(1)(first)
+        while not isinstance(await anext(events), Message):
+            pass
+        client.withdraw(1)
+        client.provide(1)(blocking_changes if is_blocking else changes)
+        async for event in events:
+            assert event.state == "stale"
+            if "has not sent the current value" in event.reason:
+                break
+        may_confirm.set()
+        assert (await anext(events)).state == "live"
+
+
+@in_loop
+async def test_a_handler_that_never_completes_its_table_gets_one_warning(start_dispatcher, caplog):
+    def warnings():
+        return [each for each in caplog.messages if "yield SnapshotEnd()" in each]
+
+    dispatcher = start_dispatcher(services=[{"code": 4711, "keep": "lastPerKey", "loadWait": "50ms"}])
+    async with trunkline.connect(dispatcher.address) as client, client.table(4711) as table:
+        source = Source(client, 4711)
+        for _ in range(2):
             await source.next_run()
             await source.send(a=1)
-            await until(lambda: table)
+            await until(lambda: "SnapshotEnd()" in table.reason)
             await round_trip(client)
-            assert table.status == "loading"
-            await source.send(SnapshotEnd(), b=2)
-            await table.ready()
-            assert [rows for status, rows in states if status == "live"] == [{"a": 1, "b": 2}]
-
-
-@in_loop
-async def test_a_handler_announces_a_load_only_for_tables_whose_initial_keys_it_has_marked(start_dispatcher, loads):
-    marking, repairing, silent = range(KEYED, KEYED + 3)
-    outputs = {marking: [SnapshotEnd()], repairing: [Gap(), SnapshotEnd()], silent: [], PLAIN: [SnapshotEnd()]}
-
-    async def feed(request):
-        for output in outputs[request.code]:
-            yield output
-        yield Response(1, key="a", final=True)
-
-    async with trunkline.connect(start_dispatcher().address) as client:
-        client.provide(range(PLAIN, KEYED + 3), raw=True)(feed)
-        for params, code in itertools.product((1, 2), outputs):
-            await client.request(code, params)
-        client.withdraw(range(PLAIN, KEYED + 3))
-        client.provide(marking, raw=True)(feed)
-        await client.request(marking)
-    first, *others = [("ACCEPTED", code) for code in outputs]
-    assert loads == [first, *others, first, ("LOAD", marking), *others, first]
-
-
-@in_loop
-async def test_a_load_is_announced_once_after_the_reply_to_a_probe(address, n, loads):
-    async with trunkline.connect(address) as client:
-        source = Source(client, KEYED + n)
-        async with client.table(KEYED + n) as table:
-            await source.load(table, a=1)
-            loads.clear()
-            probe = Frame(Type.PROBE, Route(KEYED + n, 2**31, 1, 1), _payloads.Upstream(b"{}").encode(), 0)
-            for _ in range(2):
-                client._router.on_message(probe)
-            assert [kind for kind, _ in loads] == ["PROBE_REPLY", "LOAD", "PROBE_REPLY"]
+            assert (table.status, len(warnings())) == ("loading", 1)
+            await asyncio.to_thread(dispatcher.restart)
 
 
 @dataclass

@@ -18,7 +18,7 @@ from ._protobuf import Payload
 from ._requests import Turn
 from ._session import Session, size_of
 from ._threads import Worker, call_anywhere
-from ._wire import LoadPhase, Route, Type, encode_message
+from ._wire import Route, Type, encode_message
 
 if TYPE_CHECKING:
     from ._providing import Provider

@@ -230,6 +230,26 @@ test('a gap of `trunkline sources` neither restarts its stream nor deletes keys'
   assert.deepEqual([seen.texts.length, seen.reasons], [2, []]);
 });
 
+test("a source's silence does not make the value of an earlier run live", async (t) => {
+  const mark = JSON.stringify(join(temporaryFolder(t), 'printed'));
+  const script = `if (!fs.existsSync(${mark})) fs.writeFileSync(${mark}, ''), console.log('closed'); setInterval(Date.now, 1000)`;
+  const { client } = await startSources(t, {}, [
+    { code: 1, ...hasty, source: { command: [process.execPath, '-e', script] } },
+  ]);
+  const texts: string[] = [];
+  const first = client.subscribe(1, {}, (message) => void texts.push(message.text()));
+  await until(() => texts.length > 0, 'the value has arrived');
+  const start = { after: first.sequence, epoch: first.epoch };
+  await first.close();
+  const statuses: string[] = [];
+  client.subscribe(1, { start }, () => {}).on('status', ({ state, reason }) => statuses.push(`${state}: ${reason}`));
+  await until(() => statuses.some((each) => each.includes('"loadWait" to "0s"')), 'the reason names the cure');
+  assert.deepEqual(
+    statuses.filter((each) => !each.startsWith('stale')),
+    [],
+  );
+});
+
 test('a streaming command delivers every line under backpressure, and its table is live after loadWait', async (t) => {
   const count = 5000;
   const script = join(temporaryFolder(t), 'print.cjs');

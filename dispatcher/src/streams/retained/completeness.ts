@@ -375,8 +375,8 @@ export class Completeness implements LoadEvents {
     const { stream } = this;
     const isLoading = this.isOwed || stream.history?.needsResync === true || this.isDeletingKeys;
     const phase = isLoading ? LoadPhase.LOADING : this.state === 'assumed' ? LoadPhase.ASSUMED : LoadPhase.COMPLETE;
-    if (phase !== this.phase) this.enter(phase);
-    this.reviewWait();
+    if (phase === this.phase) this.reviewWait();
+    else this.enter(phase);
     this.reviewObstacle();
   }
 
@@ -397,7 +397,9 @@ export class Completeness implements LoadEvents {
       this.wasComplete = true;
       this.hasLoss = false;
     }
-    announceLoad(stream, phase);
+    // The status goes first, so that a client's table becomes live together with its new rows.
+    this.reviewWait();
+    announceLoad(stream, this.phase);
     if (phase === LoadPhase.ASSUMED) stream.service.placement?.stateAssumed(stream);
   }
 

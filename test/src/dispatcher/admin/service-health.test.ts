@@ -260,6 +260,31 @@ test('a table is listed while it does not finish loading', async () => {
   assert.deepEqual(await after(LoadPhase.COMPLETE, 1000), []);
 });
 
+for (const [keep, noun, cure] of [
+  ['last', 'value', 'has not sent the current value'],
+  ['lastPerKey', 'table', 'has not completed its table'],
+] as const) {
+  test(`a ${noun} that a new run does not send is listed with the stream's reason, as a warning after a minute`, async () => {
+    const system = await MemorySystem.start([{ code: CODE, name: 'stock', keep, retry: true }]);
+    const runs: Parameters<Handler>[0][] = [];
+    system.provider().provide(CODE, (run) => void (runs.push(run) === 1 && run.respond(1, { key: 'a' })));
+    system.client().subscribe(CODE, {}, () => {});
+    await system.advance(100);
+    runs[0]!.end({ code: 'REFUSED', retryable: true });
+    const problems = async (ms: number) => {
+      await system.advance(ms);
+      const { items } = await ask<Overview>(system.server, { show: 'overview' });
+      return items.map(({ severity, text }) => `${severity}: ${text}`);
+    };
+    assert.deepEqual([await problems(2000), runs.length], [[], 2]);
+    const slow = await problems(5000);
+    const reason = String((await ask(system.server, { show: 'streams' })).items[0]!.reason);
+    assert.ok(reason.includes(cure), reason);
+    assert.deepEqual(slow, [`info: the ${noun} stock (7) is still loading, ${reason}`]);
+    assert.deepEqual(await problems(60_000), [`warning: the ${noun} stock (7) is still loading, ${reason}`]);
+  });
+}
+
 test('an oversized table is listed until it fits, and its memory follows it to another entry', async () => {
   const system = await MemorySystem.start([{ code: CODE, name: 'stock', keep: { lastPerKey: 2 } }]);
   const { server } = system;
