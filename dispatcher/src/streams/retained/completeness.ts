@@ -389,7 +389,7 @@ export class Completeness implements LoadEvents {
   }
 
   private enter(phase: number): void {
-    const { stream } = this;
+    const { stream, obstacle } = this;
     this.phase = phase;
     this.since = stream.core.roughNow();
     this.obstacle = this.findObstacle();
@@ -400,6 +400,7 @@ export class Completeness implements LoadEvents {
     // The status goes first, so that a client's table becomes live together with its new rows.
     this.reviewWait();
     announceLoad(stream, this.phase);
+    if (this.obstacle !== obstacle) this.wait?.announce();
     if (phase === LoadPhase.ASSUMED) stream.service.placement?.stateAssumed(stream);
   }
 

@@ -274,7 +274,8 @@ for (const [keep, noun, cure] of [
     const problems = async (ms: number) => {
       await system.advance(ms);
       const { items } = await ask<Overview>(system.server, { show: 'overview' });
-      return items.map(({ severity, text }) => `${severity}: ${text}`);
+      const waits = items.filter(({ kind }) => kind === 'incomplete' || kind === 'stale');
+      return waits.map(({ severity, text }) => `${severity}: ${text}`);
     };
     assert.deepEqual([await problems(2000), runs.length], [[], 2]);
     const slow = await problems(5000);
