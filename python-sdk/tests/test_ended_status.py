@@ -70,6 +70,7 @@ async def test_a_subscription_that_is_opened_again_does_not_report_its_earlier_e
         @client.provide(KEYED + n)
         async def feed():
             yield Response(1, key="a")
+            yield SnapshotEnd()
             await forever()
 
         subscription = client.subscribe(KEYED + n)
