@@ -42,6 +42,8 @@ const repeatGaps = (times: number, select = (_stream: Stream) => true) =>
     for (let count = isGap && select(self.lane.stream) ? times : 1; count > 0; count--) original(message);
   });
 
+const silentForTrades = (self: SubscriptionEntry, original: () => unknown) => self.code !== TRADES && original();
+
 /** Withholds some of the gaps that follow ACCEPTED. Only those of resuming subscribers have a range. */
 const dropOpeningGaps = (select: (gap: payload.Gap) => boolean) =>
   patch(StreamMember, 'sendAnswer', (_self, original, args) => {
@@ -111,7 +113,13 @@ export const streamCanaries: readonly Canary[] = [
     patch(Timers, 'start', (_self, original, [timer, delay]) => original(timer, delay === 60_000 ? 120_000 : delay)),
   ),
   canary('events', 'connected subscribers get no gap for a new run', () => repeatGaps(0)),
-  canary('events', 'resuming subscribers get no gap for a new run', () => dropOpeningGaps(({ last }) => last > 0)),
+  canary('events', 'resuming subscribers get no gap for a new run', () => {
+    // A client that is not resumed reports the gap itself if the dispatcher's message does not come.
+    const restores = [dropOpeningGaps(({ last }) => last > 0), patch(SubscriptionEntry, 'reportGap', silentForTrades)];
+    return () => {
+      for (const restore of restores) restore();
+    };
+  }),
   canary('events', 'the snapshot of a ring hides a hole', () => dropOpeningGaps(({ last }) => last === 0)),
   canary('events', 'a relay does not pass on the gap of a new run', () =>
     repeatGaps(0, ({ service }) => service.definition.serves === undefined),
