@@ -57,6 +57,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
     ...dispatcher('streams', 'commands', 'per-user', 'providers', 'relay'),
     'subscriber',
     'sim/commands',
+    'sim/kinds',
     'sim/streams',
   ],
   'dispatcher/src/routing': dispatcher('config', 'reload'),

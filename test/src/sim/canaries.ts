@@ -26,6 +26,7 @@ import { SubscriptionTable } from '../../../subscriber-sdk/dist/subscriptions/su
 import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
 import { commandCanaries } from './commands/canaries.js';
+import { kindCanaries } from './kinds/canaries.js';
 import { orderCanaries } from './ordering/canaries.js';
 import { dropMessages, patch } from './patch.js';
 import { queueCanaries } from './queues/canaries.js';
@@ -381,6 +382,7 @@ export const canaries: readonly Canary[] = [
   ...queueCanaries,
   ...amqpCanaries,
   ...streamCanaries,
+  ...kindCanaries,
   ...commandCanaries,
   ...orderCanaries,
 ];

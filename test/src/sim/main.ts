@@ -8,6 +8,7 @@ const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, startin
        npm run sim -- --canaries            check that injected bugs are detected
 With --streams, each form checks the stream guarantees against their reference model.
 Its seeds from 100001 on have deltas and slow links, and those from 400001 on have events and frozen feeds.
+With --kinds, each form checks values, events and tables that have no option but their kind.
 With --commands, each form checks that commands start at most once.
 With --ordering, each form checks the order per key and the rate limit of queues.
 With --source KIND, each form checks the contract of sources. KIND is one of:
@@ -28,6 +29,7 @@ function readOptions() {
         trace: { type: 'boolean' },
         canaries: { type: 'boolean' },
         streams: { type: 'boolean' },
+        kinds: { type: 'boolean' },
         commands: { type: 'boolean' },
         ordering: { type: 'boolean' },
         source: { type: 'string' },
@@ -54,6 +56,11 @@ async function chooseSimulation(): Promise<Simulator> {
     const { simulateStreams } = await import('./streams/simulation.js');
     const { streamCanaries } = await import('./streams/canaries.js');
     return { simulate: simulateStreams, command: `${command} --streams`, selected: streamCanaries };
+  }
+  if (values.kinds) {
+    const { simulateKinds } = await import('./kinds/simulation.js');
+    const { kindCanaries } = await import('./kinds/canaries.js');
+    return { simulate: simulateKinds, command: `${command} --kinds`, selected: kindCanaries };
   }
   if (values.commands) {
     const { simulateCommands } = await import('./commands/simulation.js');
