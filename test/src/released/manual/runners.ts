@@ -58,8 +58,8 @@ export const ENTRY_POINTS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Edits of the release's test code, for the places where it relies on something internal that has changed since. They must
- * not change a program of the manual, or what a test expects of it.
+ * Edits of the release's test code, for the places where it relies on something internal that has changed since, or writes
+ * a service of its own that needs an upgrade step. They must not change a program of the manual, or what a test expects of it.
  */
 export const ADAPTATIONS: readonly { readonly file: string; readonly from: string; readonly to: string }[] = [
   // These tests write a service of their own. The manual's services without a schema are in `accepted-differences.txt`.
