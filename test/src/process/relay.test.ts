@@ -14,8 +14,10 @@ test('the edge resubscribes once after the central dispatcher restarts, and its 
   for (const each of seen) await flows(each);
   await centre.restartDispatcher();
   for (const each of seen) {
-    await until(() => each.gaps === 1, 'the subscriber receives a gap event');
+    await until(() => each.gaps > 0, 'the subscriber receives a gap event');
     await flows(each);
+    // A second gap precedes the new run's first event, unless that arrives with the acceptance.
+    assert.ok(each.gaps <= 2, `${each.gaps} gaps`);
     assert.equal(each.state, 'live');
   }
   await until(

@@ -50,6 +50,17 @@ test('a sources process that dies is restarted, and keys that vanished meanwhile
   assert.deepEqual(childPids(local.logged).filter(isAlive), []);
 });
 
+test('the restart of a sources process is one gap for a source that serves events, and its first start is none', async (t) => {
+  const command = [process.execPath, '-e', 'console.log(process.pid); setInterval(Date, 1000)'];
+  const { local, client } = await startSources(t, {}, [{ code: 1, keep: { ring: 10 }, source: { command } }]);
+  const seen: string[] = [];
+  client.subscribe(1, {}, () => void seen.push('event')).on('gap', () => seen.push('gap'));
+  await until(() => seen.length > 0, 'the command has printed its process ID');
+  process.kill(childPids(local.logged)[0]!, 'SIGKILL');
+  await until(() => seen.lastIndexOf('event') > 0, 'the command has run again', 30_000);
+  assert.deepEqual(seen, ['event', 'gap', 'event']);
+});
+
 test('the sources process, its commands and its private directory end with a killed dispatcher', async (t) => {
   const folder = temporaryFolder(t);
   const file = join(folder, 'trunkline.json');

@@ -9,11 +9,10 @@ const firstRuns = new WeakSet<Upstream>();
 
 /**
  * Whether a handler that starts follows an earlier one. Call this once per run. An upstream dispatcher reports its own
- * new runs.
+ * new runs, and so does a source, which knows whether its feed resumes.
  */
 export function replacesRun(stream: Stream, upstream: Upstream): boolean {
-  const { servedBy } = upstream;
-  if (servedBy === 'dispatcher' || servedBy === 'table' || firstRuns.delete(upstream)) return false;
+  if (upstream.servedBy !== 'handler' || firstRuns.delete(upstream)) return false;
   if (stream.status !== 'pending') return true;
   for (const other of stream.upstreams)
     if (other.state === 'queued' || other.state === 'requested') firstRuns.add(other);
