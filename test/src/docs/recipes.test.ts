@@ -73,13 +73,13 @@ for (const [name, startDispatcher] of Object.entries(DISPATCHERS)) {
       await late.until(() => late.complaints.endsWith('is live\n'), 'the new price is live');
     });
 
-    test('events have a gap at the restart, and one before the next trade', async (t) => {
+    test('events have a gap at the restart, and one before the first trade of each run', async (t) => {
       const { provider, subscriber, run, source } = await follow(t, 'Events');
       await shows(subscriber, /trade at/);
       await provider.kill('SIGKILL');
       run(source);
       await shows(subscriber, /is stale\n(the feed is \w+\n)*trades may be missing\n.*trade at/s);
-      assert.equal(subscriber.out.match(/missing/g)?.length, 2);
+      assert.equal(subscriber.out.match(/missing/g)?.length, 3);
     });
 
     test('a table loses a row that was deleted while its provider was down', async (t) => {
