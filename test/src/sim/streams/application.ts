@@ -86,6 +86,8 @@ export class Application {
     });
     subscription.on('gap', ({ count, first, last, reason }) => {
       this.trace(view, `gap of ${count}, ${first} to ${last}: ${reason}`);
+      // A skip loses nothing of a state, so the view must stay right without subscribing again.
+      if (reason === 'skipped' && delivery !== 'group' && (kind === 'table' || delivery === 'latest')) return;
       if (!view.hasGap && !staysAfterGap) recover();
       model.gap(view, reason);
     });
