@@ -36,10 +36,11 @@ test('a sources process that dies is restarted, and keys that vanished meanwhile
     await until(() => api.requests.length === index + 2 && seen.state === 'live', 'the URL is polled again', 30_000);
     await until(async () => (await retainedKeys()) === items.length, 'the key is gone');
   }
-  // Each restart is reported as the loss of the process, and then as the wait for its first response.
+  // Each restart is reported as the loss of the process, and then as the wait for its first response and its rows.
+  const restart = ['lost', 'current rows', 'first response', 'current rows'];
   assert.deepEqual(
-    seen.reasons.map((reason) => reason.includes('first response')),
-    [false, true, false, true],
+    seen.reasons.map((reason) => /first response|current rows/.exec(reason)?.[0] ?? 'lost'),
+    [...restart, ...restart],
   );
   const delays = local.logged.filter(({ msg }) => msg === 'sources process ended: restarting it');
   assert.deepEqual(
