@@ -6,7 +6,7 @@ const provider = await connect('tcp://127.0.0.1:7400');
 provider.provide(1001, (subscription) => {
   const { symbol } = Object(subscription.params); // A subscriber may send no params.
   let price = 100;
-  // Begin with the current value. If it arrives later, call subscription.stale('loading') here.
+  // Begin with the current value. After a restart, subscribers are stale until it arrives.
   subscription.respond({ symbol, price });
   const timer = setInterval(() => {
     price += Math.random() - 0.5;
