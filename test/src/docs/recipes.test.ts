@@ -59,7 +59,7 @@ for (const [name, startDispatcher] of Object.entries(DISPATCHERS)) {
       const { provider, subscriber, run, source } = await follow(t, 'A value');
       await shows(subscriber, /^ACME 100\.00\n/);
       await provider.kill('SIGKILL');
-      const loading = source.replace(/\/\/ Begin .* call (\S+) here\.\n.*/, '$1;');
+      const loading = source.replace(/\/\/ Begin with the current value.*\n.*/, '');
       // The first price waits for a signal.
       const next = run(
         loading.replace(/setInterval\((.*?), 100\)/s, "process.on('SIGUSR2', $1); console.log('accepted')"),
