@@ -72,7 +72,7 @@ test('a row that is deleted during an outage leaves a table that fails over (see
   assert.equal((await simulateStreams(300_185)).failure, undefined);
 });
 
-for (const seed of [300_219, 300_667, 300_768]) {
+for (const seed of [300_051, 300_219, 300_768]) {
   test(`the rows of a standby overflow a small outbox with a gap (seed ${seed})`, () =>
     assertAgreement(1, { 'gaps in tables': 1 }, seed));
 }
