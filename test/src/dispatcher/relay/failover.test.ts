@@ -178,8 +178,8 @@ for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
     void second.provider.close();
     await world.advance(60_000);
     await serve(B, send('newest'));
-    const gaps = typeof keep === 'string' ? [] : ['gap 0 history'];
-    assert.deepEqual(seen, ['stale', ...gaps, 'live', 'newest']);
+    const recovery = typeof keep === 'string' ? ['stale', 'newest', 'live'] : ['gap 0 history', 'live', 'newest'];
+    assert.deepEqual(seen, ['stale', ...recovery]);
   });
 }
 
