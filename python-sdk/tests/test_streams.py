@@ -21,13 +21,13 @@ async def test_events_keep_their_order_with_messages(address, n):
         async def feed():
             yield Response({"price": 1.5}, key="ACME", tag="bid", attrs={"lot": 2**63, "raw": b"\xff"})
             yield Stale("the exchange is down")
-            yield Live()
             yield Gap()
+            yield Live()
             yield "two"
 
         async with client.subscribe(PLAIN + n, start="live") as subscription:
             events = [each async for each in subscription.events() if not isinstance(each, SnapshotEnd)]
-    _, first, stale, live, gap, second, end = (each for each in events if getattr(each, "state", "") != "waiting")
+    _, first, stale, gap, live, second, end = (each for each in events if getattr(each, "state", "") != "waiting")
     assert (first.json(), first.key, first.tag, first.is_json) == ({"price": 1.5}, "ACME", "bid", True)
     assert first.attrs == {"lot": 2**63, "raw": b"\xff"}
     assert (stale, live.state, gap.reason) == (Status("stale", "the exchange is down"), "live", "source")
