@@ -137,6 +137,11 @@ test('a gap needs an event that can cause it, at that time and in that stream', 
   assert.equal(broken('single', 'streams/ticks', [...restart, [120, 'event', { id: 'reload' }], ...gap(121)]), 1);
   assert.equal(broken('single', 'streams/trades', [...event('kill provider'), ...gap(101)]), 0);
   assert.equal(broken('single', 'push/inbox', [...event('kill provider'), ...gap(101)]), 1);
+  const during = (name: string, workloads: string[]) =>
+    workloads.map((workload) => broken('single', `kinds/${workload}`, [...event(name), ...gap(101)]));
+  assert.deepEqual(during('kill provider', ['events', 'value']), [0, 1]);
+  assert.deepEqual(during('broken handler', ['declared-events', 'events']), [0, 1]);
+  assert.deepEqual(during('reload', ['slow-value', 'slow-table', 'slow-events', 'value']), [0, 0, 1, 1]);
 });
 
 test('a runner that is cut off spends at most one more budget', () => {

@@ -2,7 +2,7 @@
 import { DETECTION_MS } from './app/settings.js';
 import type { Ledger } from './ledger.js';
 import { SLACK_MS, type Violation } from './promises.js';
-import { onset, type Windows, whileAllDown, whileDown, whileStopping, wholeEvent } from './windows.js';
+import { always, onset, type Windows, whileAllDown, whileDown, whileStopping, wholeEvent } from './windows.js';
 
 export interface Allowance {
   readonly kind: Violation['kind'];
@@ -146,6 +146,15 @@ const EDGE_FAILOVER = {
   sentence: 'without a new gap, if its link or provider returns first',
 };
 
+/** The readers of the events that `PROVIDERS` serve. */
+const EVENTS = /trades|^streams\/(ticks|filter|group|role|events|handler-\d+)$|^kinds\/.*events/;
+
+const NEW_RUN = {
+  ...GAP,
+  page: 'guarantees.md',
+  sentence: 'Every interruption of a run is a `gap`',
+};
+
 const GAPS: readonly Allowance[] = [
   {
     ...GAP,
@@ -182,23 +191,36 @@ const GAPS: readonly Allowance[] = [
     sentence:
       'A subscriber receives a `gap` for events that it misses because it is slow, disconnected, or behind a broken link.',
   },
+  { ...NEW_RUN, workload: EVENTS, during: /: (\w+ provider(-dispatchers)?|provider deployment)$/ },
+  { ...NEW_RUN, workload: /trades/, during: /: database outage$/ },
+  { ...NEW_RUN, workload: /^plant\//, during: /: \w+ (dispatchers-)?plant$/ },
+  { ...NEW_RUN, workload: /^kinds\/.*events/, during: /: frozen feed$/ },
+  // The retries back off to 30 seconds.
+  { ...NEW_RUN, workload: /^kinds\/declared-events$/, during: /: broken handler$/, lagMs: 35_000 },
   {
     ...GAP,
-    workload: /trades/,
-    during: /: (\w+ provider(-dispatchers)?|provider deployment|database outage)$/,
-    page: 'providers.md',
-    sentence: 'Each new run of the handler is then a `gap`',
+    workload: /trades|^kinds\/declared-events$/,
+    during: /: start$/,
+    page: 'guarantees.md',
+    sentence: 'also has a gap before the first event of its first run',
   },
-  { ...EDGE_FAILOVER, workload: /^streams\//, during: /^relay: .*provider/ },
-  { ...EDGE_FAILOVER, workload: /^plant\//, during: /^relay: .*plant$/ },
   {
     ...GAP,
-    // These providers have no standby, so their streams follow them to the node that they reach first.
-    workload: /^plant\//,
-    during: /^(replicated|fixed-home): .*plant$/,
+    workload: /^kinds\/slow-(value|table)$/,
+    during: ANY,
+    when: always,
+    page: 'guarantees.md',
+    sentence: 'A reader of a value or of rows that is 5 seconds late skips to the newest, and receives a `gap`.',
+  },
+  {
+    ...GAP,
+    workload: /^streams\/latest$/,
+    during: ANY,
+    when: always,
     page: 'subscribers.md',
-    sentence: 'the stream has moved to another node',
+    sentence: 'The delivery mode and the overflow policy `latest` report the [events]',
   },
+  { ...EDGE_FAILOVER, workload: /^(streams|kinds)\//, during: /^relay: .*provider/ },
   {
     ...GAP,
     workload: /^sources\/feed$/,

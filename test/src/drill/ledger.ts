@@ -10,6 +10,12 @@ export interface Stamp {
 export interface ReaderRules {
   /** The age up to which the manual lets a view be `live`. */
   readonly freshMs?: number;
+  /** How much later a slow reader may get its messages. */
+  readonly lateMs?: number;
+  /** Whether a message replaces the previous one, so that a status is enough to report an interruption. */
+  readonly isValue?: boolean;
+  /** A view that becomes `live` again must get a message within this time, which is shorter than the start of a run. */
+  readonly confirmedMs?: number;
   /** Whether silence is normal, so that the view ages only while a `posted` message has not arrived. */
   readonly isPushed?: boolean;
   /** Whether the delivery mode skips messages. */

@@ -31,9 +31,15 @@ async function runOne(name: string): Promise<boolean> {
   if (skip) throw new Error(`the drill ${skip}; run "npm test -- --install drill" as root`);
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(2));
   const selected = (event: string) => new RegExp(values.event).test(event);
-  // The clients of the upgrade keep the old SDK, so the other events get a system of their own.
+  // The upgrade starts with the old release, whose SDK its clients keep, so the other events get a system of their own.
+  // Only the current release keeps the promises for services that have no option but their kind.
+  const released = deployment.areas.filter((area) => area !== 'kinds');
   const results = [
-    await runEvents(name, deployment, (event) => selected(UPGRADE) && [UPGRADE, ...SDK_UPGRADES].includes(event)),
+    await runEvents(
+      name,
+      { ...deployment, areas: released },
+      (event) => selected(UPGRADE) && [UPGRADE, ...SDK_UPGRADES].includes(event),
+    ),
     await runEvents(name, deployment, (event) => event !== UPGRADE && selected(event)),
   ].filter((result) => result !== undefined);
   if (results.length === 0) throw new Error(`no event of the deployment ${name} matches ${values.event}`);

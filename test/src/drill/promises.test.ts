@@ -102,10 +102,29 @@ test('a failed post excuses one copy of its own event', () => {
   assert.equal(kinds(review, ...retried, ...numbers(1, 2, 3, 3)), 'reordered');
 });
 
-test('a new series needs a gap or a status', () => {
+test('a new series of events needs a gap, and that of a value a gap or a status', () => {
   const restarted: Step = [3, 'received', { series: 'next', n: 1, time: 3000 }];
-  assert.equal(kinds(review, [0, 'opened'], message(1, 7), restarted), 'skipped');
-  assert.equal(kinds(review, [0, 'opened'], message(1, 7), [2, 'status', { state: 'stale' }], restarted), '');
+  const stale: Step = [2, 'status', { state: 'stale' }];
+  const value: Step = [0, 'opened', { isValue: true }];
+  assert.equal(kinds(review, [0, 'opened'], message(1, 7), stale, restarted), 'skipped');
+  assert.equal(kinds(review, [0, 'opened'], message(1, 7), [2, 'gap'], restarted), 'dropped');
+  assert.equal(kinds(review, value, message(1, 7), restarted), 'skipped');
+  assert.equal(kinds(review, value, message(1, 7), stale, restarted), '');
+});
+
+test('a value that becomes live again must arrive sooner than a run can start', () => {
+  const away: Step[] = [[0, 'opened', { confirmedMs: 2000 }], message(1, 1), [2, 'status', { state: 'stale' }]];
+  const live: Step = [3, 'status', { state: 'live' }];
+  assert.equal(kinds(review, ...away, live, message(5, 2)), '');
+  assert.equal(kinds(review, ...away, live, message(6, 2)), 'outdated');
+  assert.equal(kinds(review, ...away, live, [4, 'status', { state: 'stale' }], message(9, 2)), '');
+  assert.equal(kinds(review, [0, 'opened', { confirmedMs: 2000 }], live, message(9, 1)), '');
+});
+
+test('a slow reader may be late only by its own bound', () => {
+  const slow = (lateMs: number): Step[] => [[0, 'opened', { freshMs: 6000, lateMs }], ...frozenView.slice(1)];
+  assert.equal(kinds(review, ...slow(9000)), '');
+  assert.equal(kinds(review, ...slow(8000)), 'outdated');
 });
 
 test('numbers that continue across a restart need a gap, and not only a status', () => {

@@ -80,7 +80,9 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
   let previous: EntryOf<'received'> | undefined;
   for (const entry of ledger.history(reader)) {
     if (entry.type === 'gap') [isExcused, gapAt] = [true, entry.at];
-    if (entry.type === 'gap' || (entry.type === 'status' && entry.state !== 'live')) notifiedAt = entry.at;
+    const isNotice = entry.type === 'gap' || (reader.isValue && entry.type === 'status' && entry.state !== 'live');
+    if (isNotice) notifiedAt = entry.at;
+    if (entry.type === 'status' && reader.isValue) isExcused = true;
     if (entry.type !== 'received') continue;
     const before = newest.get(entry.series) ?? 0;
     if (entry.n <= before) continue;
@@ -93,7 +95,7 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
     }
     // The end of a series can be lost, so the reader must learn of the interruption, if only before a replay.
     if (previous !== undefined && previous.series !== entry.series && notifiedAt < previous.time) {
-      yield violation('skipped', entry, 'received a new series without a gap or a status');
+      yield violation('skipped', entry, 'received a new series without being told');
     }
     previous = entry;
     newest.set(entry.series, entry.n);
@@ -134,14 +136,16 @@ function* reordered(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violati
     if (entry.type !== 'received') continue;
     const position = positions.get(entry.series) ?? -Infinity;
     // A view may get its current value again.
-    if (entry.n > position || (reader.skips && entry.n === position)) positions.set(entry.series, entry.n);
+    if (entry.n > position || ((reader.skips || reader.isValue) && entry.n === position))
+      positions.set(entry.series, entry.n);
     else if (copies.includes(entry.n)) copies.splice(copies.indexOf(entry.n), 1);
     else yield violation('reordered', entry, `received ${entry.n} after ${position}`);
   }
 }
 
 function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
-  const { freshMs = Infinity, isPushed } = reader;
+  const { isPushed } = reader;
+  const freshMs = (reader.freshMs ?? Infinity) + (reader.lateMs ?? 0);
   let [time, n, liveSince] = [isPushed ? Infinity : reader.at, 0, Infinity];
   const end = ledger.all('exited').find(({ process }) => process === reader.process)?.at ?? ledger.now;
   for (const entry of [...ledger.history(reader), { type: 'closed', at: end } as const]) {
@@ -156,6 +160,24 @@ function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violatio
     if (entry.type === 'posted' && entry.n > n) time = Math.min(time, entry.at);
     if (entry.type === 'gap' && isPushed) time = Infinity;
     if (entry.type === 'status') liveSince = entry.state === 'live' ? Math.min(liveSince, entry.at) : Infinity;
+  }
+}
+
+/** Returns the returns to `live` with a value that no run has sent or confirmed. */
+function* unconfirmed(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
+  const { confirmedMs = Infinity } = reader;
+  let [receivedAt, isLive] = [Infinity, true];
+  let revival: Entry | undefined;
+  for (const entry of ledger.history(reader)) {
+    if (revival !== undefined && ledger.elapsed(revival.at, entry.at) > confirmedMs) {
+      const detail = `was live with its old value for ${seconds(entry.at - revival.at)} s`;
+      yield { ...violation('outdated', revival, detail), since: receivedAt, until: entry.at };
+      revival = undefined;
+    }
+    if (entry.type === 'received') [receivedAt, revival] = [entry.at, undefined];
+    if (entry.type !== 'status' || isLive === (entry.state === 'live')) continue;
+    isLive = !isLive;
+    revival = isLive && receivedAt < entry.at ? entry : undefined;
   }
 }
 
@@ -366,7 +388,7 @@ export function review(ledger: Ledger): Violation[] {
     ...lost(ledger),
     ...ledger
       .all('opened')
-      .flatMap((reader) => [skipped, reordered, outdated].flatMap((check) => [...check(ledger, reader)])),
+      .flatMap((reader) => [skipped, reordered, outdated, unconfirmed].flatMap((check) => [...check(ledger, reader)])),
     ...dropped(ledger),
     ...outdatedSamples(ledger),
     ...[...failed(ledger), ...repeated(ledger)].filter((each) => ledger.eventAt(each.at).isGraceful || isDefect(each)),
@@ -388,7 +410,8 @@ export function* unserved(ledger: Ledger): Iterable<Violation> {
     if (ledger.history(reader).at(-1)!.type === 'closed' || !isOld(reader.at)) continue;
     const { state = 'pending', reason = '' } = ledger.last('status', reader) ?? {};
     if (state !== 'live') yield report(reader, `is ${state}: ${reason}`);
-    else if (isOld(ledger.last('received', reader)?.time ?? 0)) yield report(reader, 'receives nothing new');
+    else if (isOld((ledger.last('received', reader)?.time ?? 0) + (reader.lateMs ?? 0)))
+      yield report(reader, 'receives nothing new');
   }
   for (const operation of ledger.all('began')) {
     const end = ledger.last('ended', operation);

@@ -10,6 +10,9 @@ const next = (ledger: Ledger, entry: Entry, type: Entry['type']): number =>
 /** From the event's first step to its last, without the recovery. */
 export const wholeEvent: Windows = (event, ledger) => [{ from: event.at, to: next(ledger, event, 'finished') }];
 
+/** From the event's first step to the next event. */
+export const always: Windows = ({ at }) => [{ from: at, to: Infinity }];
+
 export const onset: Windows = ({ at }) => [{ from: at, to: at }];
 
 const fromSignalTo =

@@ -96,14 +96,19 @@ export function reader(workload: string, name: string, rules: ReaderRules, signa
 
 export type Reader = ReturnType<typeof reader>;
 
-/** Connects a subscription to a reader. Its filters must pass the numbers that are multiples of `step`. */
-export function follow(subscription: Subscription, { received, status, gap }: Reader, step = 1): void {
+/** Connects the statuses and gaps of a subscription to a reader. */
+export function watch(subscription: Subscription, { status, gap }: Reader): void {
   subscription.on('state', (state) => status(state));
   subscription.on('status', ({ state, reason }) => status(state, reason));
   subscription.on('end', ({ code, message }) => status('ended', `${code} ${message}`));
   subscription.on('gap', gap);
+}
+
+/** Connects a subscription to a reader. Its filters must pass the numbers that are multiples of `step`. */
+export function follow(subscription: Subscription, reader: Reader, step = 1): void {
+  watch(subscription, reader);
   subscription.on('message', (message) => {
     const stamp = message.json() as Stamp;
-    received({ ...stamp, n: stamp.n / step });
+    reader.received({ ...stamp, n: stamp.n / step });
   });
 }

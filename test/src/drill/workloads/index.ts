@@ -8,6 +8,7 @@ import { commands } from './commands.js';
 import { daily } from './daily.js';
 import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
+import { kinds } from './kinds.js';
 import { ordered } from './ordered.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
@@ -36,6 +37,7 @@ export const WORKLOADS = [
   standby,
   trades,
   quotes,
+  kinds,
   charges,
   commands,
   ordered,
