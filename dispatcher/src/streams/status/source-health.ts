@@ -157,7 +157,9 @@ export class SourceHealth implements TimerOwner {
   }
 
   private endOutage(upstream: Upstream, at: number): void {
-    const owesGap = this.endsOutage(upstream) && !this.followsGap(at);
+    // The provider's own gap covers the outage only if it comes together with its end.
+    const isReported = this.stream.sequence === this.gapSequence && this.gapTime === at;
+    const owesGap = this.endsOutage(upstream) && !isReported;
     this.report(upstream, undefined);
     if (!owesGap) return;
     const { stream } = this;
@@ -171,16 +173,12 @@ export class SourceHealth implements TimerOwner {
     return this.isDown(upstream) && upstream.isAccepted;
   }
 
-  private followsGap(at: number): boolean {
-    return this.stream.sequence === this.gapSequence && at - this.gapTime < MERGE_GAPS_WITHIN;
-  }
-
   /** Reports a provider's gap to the subscribers. A provider may report every single response that it drops. */
   gap(at: number): void {
     const { stream } = this;
     // A provider may end its outage first, and report the loss in the same batch.
     const isReported = this.outageGap?.sequence === stream.sequence && this.outageGap.at === at;
-    if (isReported || this.followsGap(at)) return;
+    if (isReported || (stream.sequence === this.gapSequence && at - this.gapTime < MERGE_GAPS_WITHIN)) return;
     reportLoss(stream, 0, 'source');
     this.gapSequence = stream.sequence;
     this.gapTime = at;
