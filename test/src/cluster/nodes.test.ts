@@ -39,25 +39,21 @@ test(
   },
 );
 
-test(
-  'a graceful restart of one node does not make streams on another node stale',
-  requires('nats-server'),
-  async () => {
-    await using system = await ProcessCluster.start({ nodes: ['a', 'b'] });
-    const seen = await system.subscribe('a', REQUESTS);
-    const { dispatcher } = system.node('b');
-    dispatcher.signal('SIGTERM');
-    assert.deepEqual(await dispatcher.ended(), { code: 0, signal: null });
-    await system.settled(['a']);
-    await flowing(seen, 'all streams deliver without node b');
-    await system.node('b').startDispatcher();
-    await system.settled();
-    await flowing(seen, 'all streams deliver with node b');
-    await system.upstreamCount(REQUESTS);
-    assert.equal(staleOf(seen), 0);
-    assert.ok((await system.view('a')).every(({ upstreams }) => upstreams > 0));
-  },
-);
+test('a graceful restart of one node does not make events on another node stale', requires('nats-server'), async () => {
+  await using system = await ProcessCluster.start({ nodes: ['a', 'b'], service: { keep: 'none' } });
+  const seen = await system.subscribe('a', REQUESTS);
+  const { dispatcher } = system.node('b');
+  dispatcher.signal('SIGTERM');
+  assert.deepEqual(await dispatcher.ended(), { code: 0, signal: null });
+  await system.settled(['a']);
+  await flowing(seen, 'all streams deliver without node b');
+  await system.node('b').startDispatcher();
+  await system.settled();
+  await flowing(seen, 'all streams deliver with node b');
+  await system.upstreamCount(REQUESTS);
+  assert.equal(staleOf(seen), 0);
+  assert.ok((await system.view('a')).every(({ upstreams }) => upstreams > 0));
+});
 
 test(
   'a paused node loses its streams when its lease expires and does not duplicate them on resuming',

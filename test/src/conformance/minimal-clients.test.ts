@@ -145,7 +145,7 @@ test('a minimal subscriber resumes a stream of the SDK after a lost session, and
   source.end();
   await until(() => subscriber.events.includes('end COMPLETED'), 'the stream has ended');
   assert.deepEqual(subscriber.bodies, ['one', 'two', 'three']);
-  assert.deepEqual(subscriber.events, ['accepted', 'resumed', 'stale', 'live', 'end COMPLETED']);
+  assert.deepEqual(subscriber.events, ['accepted', 'resumed', 'stale', 'gap source', 'live', 'end COMPLETED']);
   await assertBaseProtocol();
 });
 

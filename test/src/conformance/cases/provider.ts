@@ -210,14 +210,18 @@ export const providerCases: Case[] = [
     name: 'stops its handlers and offers again after a lost session',
     rules: [18, 45, 50],
     async run(scene) {
-      const { call, stream, act, sees } = await provided(scene);
+      const { call, watcher, stream, act, sees } = await provided(scene);
       act('respond', { body: 'before' });
       await sees('before');
       await scene.outage(() => sees('stale'));
       await call.eventually('stopped', { stream });
       const again = await call.expect('started');
       scene.driver.send('respond', { stream: again.stream, body: 'after' });
-      await sees('live', 'after');
+      await sees('gap', 'live');
+      // A second gap precedes an event that the SDK sends after its acceptance.
+      const next = textOf(await watcher.next());
+      if (next === 'gap') await sees('after');
+      else assert.equal(next, 'after');
       call.expectNo('started');
     },
   },
@@ -242,9 +246,10 @@ export const providerCases: Case[] = [
       const { act, sees } = await provided(scene);
       act('respond', { body: 'before' });
       act('gap');
+      act('respond', { body: 'between' });
       act('stale', { reason: 'the feed is down' });
       act('respond', { body: 'after' });
-      await sees('before', 'gap', 'stale', 'live', 'after');
+      await sees('before', 'gap', 'between', 'stale', 'gap', 'live', 'after');
     },
   },
   {

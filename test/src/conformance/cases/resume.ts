@@ -115,7 +115,9 @@ export const resumeCases: Case[] = [
       await scene.restart();
       await respond(scene, await scene.upstream(RETAINED), 'anew');
       await call.expect('gap');
-      await call.expect('message', { body: 'anew', sequence: 1 });
+      // The gap before a run's first event can take a sequence number.
+      const { sequence } = await call.eventually('message', { body: 'anew' });
+      assert.ok(Number(sequence) <= 2, 'the sequence numbers have not started over');
     },
   },
   {

@@ -249,6 +249,7 @@ export const subscriberCases: Case[] = [
       await call.expect('gap', { count: 0, reason: 'source' });
       await call.messages('between');
       await call.expect('status', { state: 'stale' });
+      await call.expect('gap', { count: 0, reason: 'source' });
       await call.expect('status', { state: 'live' });
       await call.messages('after');
     },
