@@ -6,7 +6,7 @@ import type {
   StatusEvent,
   Subscription,
 } from '@trunkline/subscriber/core';
-import { type Ledgers, type StreamLedger, textOf } from './ledger.js';
+import { type Ledgers, NO_RESPONSE, type StreamLedger, textOf } from './ledger.js';
 import type { Body, FilterCase } from './scenario.js';
 
 export interface HandleOptions {
@@ -126,7 +126,7 @@ export class Handle {
 
   matches(body: Body): boolean {
     const { filter, required } = this.options;
-    return (filter?.matches(body) ?? true) && (required?.matches(body) ?? true);
+    return body !== NO_RESPONSE && (filter?.matches(body) ?? true) && (required?.matches(body) ?? true);
   }
 
   toString(): string {

@@ -16,6 +16,9 @@ export interface Entry {
   readonly original?: Entry;
 }
 
+/** The body of an entry whose sequence number a gap has taken. No subscriber is owed it. */
+export const NO_RESPONSE = {} as Body;
+
 /** All responses that one stream has received, in sequence order. */
 export class StreamLedger {
   /** The entry for sequence number n is at index n - 1. */
@@ -55,8 +58,16 @@ export class StreamLedger {
       this.entries.push({ ...entry, sequence: this.sequence + 1, generation, original: entry });
   }
 
-  /** Records a new `keep` setting if a reload has replaced the stream's history. */
+  /** Records the sequence numbers up to `last` that the gaps of new runs have taken. */
+  skipTo(last: number): void {
+    const { entries, stream } = this;
+    while (entries.length < Math.min(last, stream.continuity.uncountedUpTo))
+      entries.push({ sequence: entries.length + 1, generation: stream.generation, key: '', body: NO_RESPONSE });
+  }
+
+  /** Records gaps, and a new `keep` setting if a reload has replaced the stream's history. */
   update(): void {
+    this.skipTo(this.stream.sequence);
     if (this.kept === this.stream.history) return;
     this.kept = this.stream.history;
     this.keeps.push({ from: this.stream.sequence, keep: this.stream.service.definition.keep });
@@ -72,7 +83,8 @@ export class StreamLedger {
     if (last === undefined || (last.from === joined && candidates.length > 1)) return undefined;
     let retained: Entry[] = [];
     for (const [index, { from, keep }] of candidates.entries()) {
-      retained = select(keep, retained.concat(this.entries.slice(from, candidates[index + 1]?.from ?? joined)));
+      const added = this.entries.slice(from, candidates[index + 1]?.from ?? joined);
+      retained = select(keep, retained.concat(added.filter(({ body }) => body !== NO_RESPONSE)));
     }
     return retained.filter(({ sequence }) => sequence > after);
   }
@@ -155,7 +167,7 @@ export class Ledgers {
     });
     Stream.prototype.receive = function (this: Stream, buffer, start, end, count) {
       // Create the ledger before the stream's sequence number advances.
-      ledgers.of(this);
+      ledgers.of(this).skipTo(this.sequence);
       // The original method assigns the sequence numbers. Links deliver asynchronously, so the ledger is still updated
       // before any subscriber.
       original.call(this, buffer, start, end, count);

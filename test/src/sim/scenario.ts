@@ -131,10 +131,9 @@ function plan(
 
 const ALL_OVERFLOWS: readonly Overflow[] = ['dropOldest', 'latest', 'disconnect', 'block'];
 
-/** The ledger expects a response for each sequence number. The simulation of streams covers the gaps of events. */
 const withKind = (service: Omit<ServiceDefinition, 'kind'>): ServiceDefinition => ({
   ...service,
-  kind: kindOf(service) === 'events' ? 'plain' : kindOf(service),
+  kind: kindOf(service),
 });
 
 function configurationOf(dice: Dice, addresses: readonly string[]): Configuration {

@@ -40,9 +40,12 @@ export class Losses extends Checker {
     const isOther = ({ owner, laneKey }: Handle) => owner !== handle.owner && laneKey === handle.laneKey;
     const group = [...this.sim.handles].filter((each) => each === handle || isOther(each));
     const segments = group.flatMap((each) => each.segments).filter((each) => each.epoch === epoch);
+    // A snapshot also has the responses that the group gave to other members.
+    const deliveries = segments.flatMap(({ delivered }) => delivered).filter(({ snapshot }) => !snapshot);
+    const taken = new Set(deliveries.map(({ sequence }) => sequence));
     for (const { count, first, last } of historyGaps) {
       const range = entries.slice(first - 1, last).filter(({ body }) => handle.matches(body));
-      const lost = range.filter(({ sequence }) => !segments.some(({ seen }) => seen.has(sequence))).length;
+      const lost = range.filter(({ sequence }) => !taken.has(sequence)).length;
       this.check(
         count <= lost,
         () => `${handle}: ${count} of ${first}-${last} were reported lost, but ${lost} are lost`,

@@ -342,6 +342,9 @@ export class Sequences extends Checker {
       segment.gaps.push(gap);
       const { ledger, seen } = segment;
       if (ledger === undefined || segment.damaged || segment.shared) return;
+      // The policy `latest` does not count the events that it replaces.
+      const mayBeEvents = ledger.keeps.some(({ keep }) => keep.mode === 'none' || keep.mode === 'ring');
+      if (gap.count === 0 && overflow === 'latest' && mayBeEvents) return;
       const possible = ledger.entries
         .slice(gap.first - 1, gap.last)
         .filter(({ sequence, body }) => handle.matches(body) && !seen.has(sequence));
