@@ -405,3 +405,12 @@ def test_fields_beyond_the_return_type(caplog, case):
 )
 def test_undeclared_params(caplog, case):
     check_params(caplog, *case)
+
+
+def test_a_secret_is_masked_in_a_dictionary_that_stands_for_its_model(caplog):
+    class Lock(pydantic.BaseModel):
+        name: str
+        pin: pydantic.SecretStr | None
+
+    check_response(caplog, Lock, {"name": "a", "pin": "1234"}, {"name": "a", "pin": "**********"})
+    check_response(caplog, list[Lock], [{"name": "a", "pin": None}], [{"name": "a", "pin": None}])

@@ -129,6 +129,8 @@ def check_params(caplog, hint, value, undeclared):
         (tuple[User, Stored], (ADA, ADA), [SHORT, FULL]),
         (Mapping[int, tuple[User, ...]], {1: (ADA,)}, {"1": [SHORT]}),
         (Pair, Pair(1, ADA), [1, SHORT]),
+        (Name, FULL, SHORT),
+        (Pair, {"number": 1, "user": FULL}, {"number": 1, "user": SHORT}),
         (Page[User], Page([], Page([ADA])), {"items": [], "next": {"items": [SHORT], "next": None}}),
         (Public | Private, {"kind": "public", "secret": "x"}, {"kind": "public"}),
         (User | dict, ADA, SHORT),
@@ -221,9 +223,20 @@ def test_the_type_of_a_table_needs_no_import_of_the_sdk():
     assert Handler(range(1, 2), scope["function"], raw=False, takes_table=True).undeclared.row(ADA) == SHORT
 
 
-def test_a_value_without_any_declared_field_fails_instead_of_arriving_empty():
-    with pytest.raises(TrunklineError, match="BODY_INVALID: a dict has none of the fields of User"):
-        handler_with(**{"return": User}).undeclared.returned({"data": SHORT})
+@dataclass
+class Door:
+    is_open: bool = False
+
+
+@pytest.mark.parametrize("hint", [User, Door, Name])
+def test_a_value_without_any_declared_field_fails_instead_of_arriving_empty(hint):
+    with pytest.raises(TrunklineError, match=f"BODY_INVALID: a dict has none of the fields of {hint.__name__}"):
+        handler_with(**{"return": hint}).undeclared.returned({"data": SHORT})
+
+
+def test_a_value_with_a_required_field_under_another_name_fails_instead_of_losing_it():
+    with pytest.raises(TrunklineError, match="undeclared fields in place of the field 'secret' of Stored"):
+        handler_with(**{"return": Stored}).undeclared.returned({"name": "ada", "Secret": "x"})
 
 
 def test_the_user_that_the_dispatcher_adds_need_not_be_declared():

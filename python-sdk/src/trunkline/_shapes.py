@@ -85,6 +85,16 @@ class Unknown(Shape):
         return value
 
 
+class Secret(Shape):
+    """A secret of Pydantic, which is masked also where a dictionary stands for its model."""
+
+    forms = (object,)
+    has_fields = True
+
+    def apply(self, value: Any, search: Search) -> object:
+        return "**********" if value else value
+
+
 class Prepared(Shape):
     """Params that pass through a validator, which may rename or consume keys, before their model reads them."""
 
@@ -125,14 +135,14 @@ class Reference(Shape):
 class Items(Shape):
     """A list, set or tuple. `first` has the shapes of a tuple's fixed positions, and `rest` that of any others.
 
-    A named tuple has no `rest`, because its positions are fields.
+    A named tuple has no `rest`, because its positions are fields. Its `record` applies to a value that names them.
     """
 
     forms = (list, tuple)
 
-    def __init__(self, rest: Shape | None, first: Sequence[Shape] = ()) -> None:
+    def __init__(self, rest: Shape | None, first: Sequence[Shape] = (), record: Shape | None = None) -> None:
         super().__init__()
-        self._rest, self._first = rest, first
+        self._rest, self._first, self._record = rest, first, record
         self.declares_fields = rest is None
         self.has_fields = rest is None or any(each.has_fields for each in (rest, *first))
 
@@ -140,6 +150,8 @@ class Items(Shape):
         if not self.has_fields:
             return value
         if not isinstance(plain := _plain(value), list | tuple):
+            if self._record is not None:
+                return self._record.apply(value, search)
             # One item in place of the list must not reveal more than the list would.
             return _apply_records([self._rest or ANY, *self._first], value, search)
         first = [shape.apply(each, search) for shape, each in zip(self._first, plain, strict=False)]
@@ -209,7 +221,7 @@ class Record(Shape):
         # dataclass does not know its type arguments.
         self._is_serialized = _pydantic.is_model(kind) and not is_generic
         self._exact = None if self._nested else kind
-        self._has_required = any(each.is_required for each in fields)
+        self._required = [each.names for each in fields if each.is_required]
 
     def fits(self, plain: Any) -> bool:
         return all(each.fits(plain) for each in self._fields)
@@ -230,12 +242,20 @@ class Record(Shape):
         if extra:
             search.found.update([(self._title, name) for name in extra])
             plain = {name: each for name, each in plain.items() if name not in extra}
-            if not plain and self._has_required:
-                problem = f"a {kind.__name__} has none of the fields of {self._title}: correct the handler's annotation"
+            if lack := self._lack(plain, is_model=is_model):
+                problem = f"a {kind.__name__} {lack} of {self._title}: correct the handler or its annotation"
                 search.found.add((self._title, Misfit(problem)))
         if not nested:
             return plain
         return {name: nested[name].apply(each, search) if name in nested else each for name, each in plain.items()}
+
+    def _lack(self, kept: dict[str, Any], *, is_model: bool) -> str | None:
+        """Describes what a trimmed value lacks. The removed fields may have held that data under other names."""
+        if not kept:
+            return "has none of the fields"
+        # Another model may send a field under its own alias.
+        missing = (names for names in self._required if not is_model and kept.keys().isdisjoint(names))
+        return next((f"has undeclared fields in place of the field {min(names)!r}" for names in missing), None)
 
     def _apply_to_other(self, plain: Any, search: Search) -> object:
         """A named tuple or a list in place of the record must not reveal more than the record would."""

@@ -11,7 +11,7 @@ from . import _pydantic
 from ._annotations import Unresolved, field_type, resolve
 from ._messages import Body, Response
 from ._schema_shapes import Schemas
-from ._shapes import ANY, Choice, Field, Items, Record, Reference, Shape, Unknown, Values
+from ._shapes import ANY, Choice, Field, Items, Record, Reference, Secret, Shape, Unknown, Values
 
 _STREAMS = (abc.Iterable, abc.Iterator, abc.Generator, abc.AsyncIterable, abc.AsyncIterator, abc.AsyncGenerator)
 _COLLECTION_MODULES = ("builtins", "collections", "collections.abc")
@@ -198,7 +198,11 @@ class _Annotations:
                 kind, fields, is_open=extra is not None and not repr(extra).endswith(("NoExtraItems", "Never"))
             )
         if models.is_named_tuple(kind):
-            return Items(None, [field((), each, True).shape for each in models.cached_named_tuple_types(kind)])
+            named = zip(kind._fields, models.cached_named_tuple_types(kind), strict=True)
+            fields = [field([name], each, name not in kind._field_defaults) for name, each in named]
+            return Items(None, [each.shape for each in fields], Record(kind, fields))
+        if hasattr(kind, "get_secret_value") and not self._is_param:
+            return Secret(kind)
         # A class such as `Users(list[User])` has the shape of its base.
         for base in getattr(kind, "__orig_bases__", ()) if issubclass(kind, abc.Collection) else ():
             # Without the base `Generic`, the class itself has no type variables.
