@@ -79,7 +79,7 @@ export class Outlet {
   private isForClients: boolean | undefined = undefined;
   /** The subscribers, as pairs of a user and one of its sessions. */
   waiters: readonly number[] = NOBODY;
-  /** Whether the stream has had data from an earlier request, as after a takeover. */
+  /** Whether the stream has had an earlier request, as after a takeover. Even a quiet feed may have sent data since. */
   isInherited = false;
   /** Whether the stream has had data from any runner. */
   private hasBegun = false;
@@ -132,7 +132,7 @@ export class Outlet {
     }
     this.waiters = users.length > 0 && users.length % 2 === 0 ? users : NOBODY;
     this.hasBegun ||= begun;
-    this.isInherited ||= begun && (repeated || !this.hasDelivered);
+    this.isInherited ||= repeated || (begun && !this.hasDelivered);
     this.isForClients ??= users.length > 0;
     if (this.isForClients) this.onDeserted?.(users.length === 0);
     this.onDemand();

@@ -1,6 +1,6 @@
 // The delivery mode and the overflow policy `latest` replace responses. That loses nothing of a state, but it loses events.
 import { SKIPPED } from '@trunkline/proto/internal';
-import { servesEvents } from '../status/continuity.js';
+import { mayLoseEvents } from '../status/continuity.js';
 import { gapMessage, NOWHERE } from './announcements.js';
 import type { Start } from './joining.js';
 import type { Lane } from './lane.js';
@@ -21,7 +21,7 @@ export function noteReader(member: StreamMember, { state, removals }: Start): vo
 function hasEvents({ stream }: Lane): boolean {
   const isPushed = stream.service.definition.push === true && stream.history?.isState !== true;
   // An answer has its own gap.
-  return (isPushed || servesEvents(stream)) && stream.answerLog === undefined;
+  return (isPushed || mayLoseEvents(stream)) && stream.answerLog === undefined;
 }
 
 const needsEach = (member: StreamMember): boolean => !member.isCaller && !stateReaders.has(member);

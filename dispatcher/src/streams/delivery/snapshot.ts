@@ -4,7 +4,7 @@ import { isReadAsCall } from '../answers/call-rules.js';
 import { lacksRemovals } from '../retained/outdated-keys.js';
 import type { ResponseSource } from '../retained/response-source.js';
 import { isTombstone } from '../retained/tombstones.js';
-import { retainsState, servesEvents } from '../status/continuity.js';
+import { mayLoseEvents, retainsState, servesEvents } from '../status/continuity.js';
 import { expectFirstEvent } from '../status/event-runs.js';
 import { expectsState, isReturning } from '../status/state-wait.js';
 import { acceptedStatus, announceCaughtUp, reportsSilence } from '../status/stream-status.js';
@@ -206,9 +206,9 @@ function returnsWithGap({ member, start, resumption: { kind } }: Joining): boole
   return wasAway && (kind === 'lost' || kind === 'fresh');
 }
 
-/** Whether a subscriber needs every event of a stream that an edge retains as a state. */
+/** Whether a subscriber needs every event of a stream that retains them as a state. */
 function readsEvents({ lane: { stream }, peer }: StreamMember, { state, removals }: Start): boolean {
-  if (stream.history?.isState !== true || !servesEvents(stream)) return false;
+  if (stream.history?.isState !== true || !mayLoseEvents(stream)) return false;
   // Another dispatcher asks for removals on behalf of some of its subscribers.
   return peer.isDownstream || !(state || removals);
 }

@@ -13,6 +13,9 @@ import type { StreamState } from './state.js';
 export interface StreamKind {
   readonly State: new () => StreamState;
 
+  /** Whether the responses may be events although the stream retains a value. They then need the gaps of events too. */
+  retainsEvents(stream: Stream): boolean;
+
   // ---- The provider is lost ----
 
   /**

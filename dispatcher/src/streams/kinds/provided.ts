@@ -9,6 +9,8 @@ import { ProvidedState } from './state.js';
 export const provided: StreamKind = {
   State: ProvidedState,
 
+  retainsEvents: () => false,
+
   assign(stream, without) {
     assignProviders(stream, stream.service.placement?.remoteProviders(stream), without);
   },

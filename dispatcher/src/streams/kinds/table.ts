@@ -5,5 +5,7 @@ import { value } from './value.js';
 export const table: StreamKind = {
   ...value,
 
+  retainsEvents: () => false,
+
   isUnfinished: ({ completeness }, upstream) => completeness?.awaits(upstream) === true,
 };

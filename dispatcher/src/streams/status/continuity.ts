@@ -35,6 +35,9 @@ export const CONTINUOUS: Readonly<Continuity> = new Continuity();
 export const servesEvents = (stream: Stream): boolean =>
   stream.definition.kind === 'events' || stream.relayedKind === 'events';
 
+/** Whether a response that a subscriber misses may be an event, which no later response replaces. */
+export const mayLoseEvents = (stream: Stream): boolean => servesEvents(stream) || stream.kind.retainsEvents(stream);
+
 /** Whether the retained responses are a state that a provider can send again. An edge's `keep` does not make events one. */
 export const retainsState = (stream: Stream): boolean => stream.history?.isState === true && !servesEvents(stream);
 

@@ -2,7 +2,7 @@
 import type { Upstream } from '../../providers/upstream.js';
 import { NEW_RUN, OUTAGE } from '../delivery/announcements.js';
 import type { Stream } from '../stream.js';
-import { reportLoss, reportUnknownGap, servesEvents } from './continuity.js';
+import { mayLoseEvents, reportLoss, reportUnknownGap } from './continuity.js';
 
 /** The further upstream subscriptions with which a merged stream has opened. They do not replace an earlier run. */
 const firstRuns = new WeakSet<Upstream>();
@@ -43,7 +43,7 @@ const awaitsFirstEvent = (stream: Stream, except?: Upstream): boolean =>
  * its feed connects, so only an event shows that it has stopped missing them.
  */
 export function expectFirstEvent(stream: Stream): void {
-  if (servesEvents(stream) && awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt ??= stream.core.now();
+  if (mayLoseEvents(stream) && awaitsFirstEvent(stream)) stream.ensureContinuity().openGapAt ??= stream.core.now();
 }
 
 /** Called before the first response of a run. A subscriber that reloads at its last gap then misses no event. */

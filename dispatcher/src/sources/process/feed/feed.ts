@@ -90,7 +90,7 @@ export class Feed {
   opened(isResumed: boolean): void {
     const { output, setting } = this;
     // A stream that a reload or a takeover has moved here has missed the messages in between too.
-    const hasMissed = this.hasWorked || output.outlets.some(({ wasMoved }) => wasMoved);
+    const hasMissed = this.hasWorked || output.outlets.some(({ wasMoved, isInherited }) => wasMoved || isInherited);
     this.isConnected = true;
     this.hasConnected = true;
     this.openedAt = setting.context.clock.now();

@@ -267,7 +267,7 @@ export class TopicGroup {
     topic.heardAt = now;
     topic.subscribedAt = now;
     // A topic with earlier data has missed messages since it was rejected, or since another runner had it.
-    topic.owesGap ||= isFlowing ? topic.isInherited : topic.hasWorked;
+    topic.owesGap ||= topic.isInherited || (!isFlowing && topic.hasWorked);
     // A topic that has been silent stays stale until data arrives.
     if (topic.isSilent) return;
     topic.setProblem(undefined);
