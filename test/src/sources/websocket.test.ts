@@ -62,7 +62,7 @@ test('a subscriber that returns within the grace period gets the last message wi
   assert.equal(feed.received.length, 1);
 });
 
-test('reconnecting never stops, and subscribers see stale, live and a gap', async (t) => {
+test('reconnecting never stops, and subscribers see stale, a gap, and live with the next value', async (t) => {
   let rejections = 0;
   const { feed, watch, hasTopics } = await startFeed(
     t,
@@ -74,13 +74,14 @@ test('reconnecting never stops, and subscribers see stale, live and a gap', asyn
     await hasTopics('A');
     rejections = round === 2 ? 3 : 0;
     feed.cut();
-    await until(() => seen.gaps === round && seen.state === 'live' && feed.dials === round + 1, 'the stream is back');
+    await until(() => seen.gaps === round && feed.dials === round + 1, 'the stream is back');
     await hasTopics('A');
     feed.update();
-    await until(() => seen.texts.length === round, 'the update has arrived');
+    await until(() => seen.texts.length === round && seen.state === 'live', 'the update has arrived');
   }
   const closed = 'feed: the source closed the connection (1006)';
-  assert.deepEqual(seen.reasons, [closed, closed, 'feed: the source answered 503', closed]);
+  const waiting = 'waiting for the current value';
+  assert.deepEqual(seen.reasons, [closed, closed, 'feed: the source answered 503', waiting, closed, waiting]);
 });
 
 test('an unsubscribe message that is waiting when the connection is lost is not sent on the next one', () => {

@@ -7,7 +7,7 @@ import { warnOnce } from '../provider-choice.js';
 import { outdateKeys, retainsState } from '../status/continuity.js';
 import { loadWaitOf, mayBeSlowCall, overdueReason, reportOverdue, SILENT_SOURCE } from '../status/overdue-state.js';
 import { refetch } from '../status/source-health.js';
-import { expectsState, StateWait, sendsOnlyChanges } from '../status/state-wait.js';
+import { expectsState, outdateValue, StateWait, sendsOnlyChanges } from '../status/state-wait.js';
 import type { Stream } from '../stream.js';
 import { Load, type LoadEvents } from './load.js';
 import { initialStateLoaded, lastStateLoaded, OutdatedKeys, SETTLED_AFTER } from './outdated-keys.js';
@@ -263,6 +263,13 @@ export class Completeness implements LoadEvents {
     const before = this.find(upstream);
     const isSending = before !== undefined && before.phase !== 'assumed';
     const hasResponses = isSending && before.hasResponses;
+    if (upstream.servedBy === 'runner' && !stream.isTable && stream.hasBegun && expectsState(stream)) {
+      // The lost messages may have changed the value, and the source cannot ask for it.
+      this.start(this.ensure(upstream));
+      outdateValue(stream);
+      report();
+      return;
+    }
     if (!this.isAffectedByLoss(upstream, isSending && !before.isBroken && !hasResponses)) {
       report();
       return;

@@ -14,7 +14,7 @@ const SET_LOAD_WAIT = 'set "loadWait" to "0s" if it sends only changes, or above
 const NO_VALUE = `${OVERDUE}sent the current value: send it at the start of every call, or confirm it with a later live(); ${SET_LOAD_WAIT}`;
 const NO_ROWS = `${OVERDUE}completed its table: call replace(), or with provide call loaded() (Python: yield SnapshotEnd()), even without rows; ${SET_LOAD_WAIT}`;
 export const SILENT_SOURCE =
-  'the source has not sent the current value since it connected: set "loadWait" to "0s" if it sends only changes';
+  'the source has not sent the current value since it connected or lost a message: set "loadWait" to "0s" if it sends only changes';
 
 const notified = new WeakMap<Session, WeakSet<Service>>();
 

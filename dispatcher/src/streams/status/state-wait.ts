@@ -73,6 +73,12 @@ export function awaitAnswer(stream: Stream, upstream: Upstream): void {
   updateStatus(stream, STATE_CHANGED);
 }
 
+/** Makes a stream stale for all readers until its value has been sent again. */
+export function outdateValue(stream: Stream): void {
+  stream.completeness!.ensureWait().isForAll = true;
+  updateStatus(stream, STATE_CHANGED);
+}
+
 /** Whether a subscriber continues an earlier subscription. Another cluster node waits for the state itself. */
 export function isReturning({ member, start, resumption }: Joining): boolean {
   if (start.epoch.length === 0 || resumption.kind === 'duplicate') return false;

@@ -34,7 +34,7 @@ export class CommandFeed implements FeedReader {
   readonly feed: Feed;
   /** Undefined if every line is a response as it is. */
   private readonly selection: { readonly selector: Selector; readonly topics: Topics } | undefined = undefined;
-  private readonly wait: LineWait | undefined = undefined;
+  private wait: LineWait | undefined = undefined;
   private readonly startsSnapshot: ((line: unknown) => boolean) | undefined;
   /** The command that has been started before the stream was accepted. */
   private first: Run | undefined = undefined;
@@ -57,21 +57,27 @@ export class CommandFeed implements FeedReader {
       );
       this.selection = { selector: new Selector(service, maxKeysOf(service) > 0), topics };
       topics.add('', outlet);
-    } else {
-      outlet.load.begin();
-      this.wait = new LineWait(
-        service.loadWait ?? LOAD_WAIT,
-        () => outlet.load.end('silence'),
-        () => outlet.isStale,
-      );
-    }
-    this.feed = new Feed(this, this.selection?.topics ?? outputOf(outlet), {
+    } else this.awaitLines();
+    // A command that is started again has the whole wait to print a value, before it counts as silent.
+    const restart = () => service.retention?.keep === 'last' && outlet.hasWorked && this.awaitLines();
+    this.feed = new Feed(this, this.selection?.topics ?? outputOf(outlet, restart), {
       ...parts,
       service,
       silence: service.silence,
     });
     // Node.js discards the output of a command that exits before anything reads it.
     this.feed.start(first !== undefined);
+  }
+
+  private awaitLines(): void {
+    const { service, outlet } = this;
+    this.wait?.stop();
+    outlet.load.begin();
+    this.wait = new LineWait(
+      service.loadWait ?? LOAD_WAIT,
+      () => outlet.load.end('silence'),
+      () => outlet.isStale,
+    );
   }
 
   close(): void {
@@ -187,11 +193,11 @@ export class CommandFeed implements FeedReader {
 }
 
 /** The output of a command whose lines are responses as they are. */
-const outputOf = (outlet: Outlet): FeedOutput => ({
+const outputOf = (outlet: Outlet, restart: () => void): FeedOutput => ({
   outlets: [outlet],
   sole: outlet,
   setProblem: (problem) => outlet.setProblem(problem),
   gap: () => outlet.load.gap(),
-  restart() {},
+  restart,
   close() {},
 });

@@ -96,8 +96,9 @@ export class Feed {
     this.openedAt = setting.context.clock.now();
     setting.statistics.succeeded();
     if (!isResumed) output.restart();
-    output.setProblem(undefined);
+    // The gap goes first, so that a value from before the outage is never live.
     if (hasMissed && !isResumed) output.gap();
+    output.setProblem(undefined);
   }
 
   /** Notes that the upstream begins anew within the connection, as a command does that reconnects by itself. */

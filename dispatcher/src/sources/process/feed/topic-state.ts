@@ -9,6 +9,8 @@ import { type SeenSnapshots, SnapshotWait } from './snapshot-wait.js';
 /** Estimated memory of a retained message in addition to its text, in bytes. */
 export const ENTRY_BYTES = 100;
 
+const WAITING = 'waiting for the current values';
+
 const EXCLUDED_REMOVAL =
   'an item matches "removed" for a row of the table, but fails "where", so the row stays; let "where" pass the deletions, or replace it with a "not" condition in "removed"';
 
@@ -48,6 +50,8 @@ export class TopicState {
   private readonly values = new Map<string, string>();
   /** Whether a value has been dropped for lack of memory. */
   private isLossy = false;
+  /** Whether the service retains only the last value, and messages have been lost since it arrived. */
+  private isBehind = false;
   /** Whether the values continue those of another process, and so are not the whole state. */
   private isContinued = false;
   /** Whether the snapshot is known to have begun, even if it has no key for this topic. */
@@ -94,8 +98,9 @@ export class TopicState {
     };
     if (this.phase === 'loading') this.awaitKeys();
     if (!this.holdIfNeeded(outlet)) {
-      outlet.replay(this.values, this.problem);
-      if (this.isLossy) outlet.load.gap();
+      const isBehind = this.isBehind && this.values.size > 0;
+      outlet.replay(this.values, this.problem ?? (isBehind ? this.parts.statistics.reason(WAITING) : undefined));
+      if (this.isLossy || isBehind) outlet.load.gap();
       this.report(outlet);
     }
     if (this.phase === 'complete') this.complete(outlet);
@@ -142,7 +147,12 @@ export class TopicState {
   }
 
   gap(): void {
-    for (const { load } of this.outlets) load.gap();
+    this.isBehind = this.service.retention.keep === 'last';
+    for (const { load } of this.outlets) {
+      // The next connection has the whole wait to send a value, before the source counts as silent.
+      if (this.isBehind && this.phase === 'closed') load.begin();
+      load.gap();
+    }
   }
 
   deliver({ key, body, isRow }: Item): void {
@@ -152,6 +162,7 @@ export class TopicState {
     // A message without a key, such as a heartbeat or an error, is no part of a table's snapshot.
     if (key !== '' || !this.isTable) this.received(key);
     this.retain(key, body);
+    this.isBehind = false;
     for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body);
   }
 
@@ -235,9 +246,7 @@ export class TopicState {
   }
 
   private report(outlet: Outlet): void {
-    const wait = this.isLossy
-      ? `the retained messages exceed ${MAX_RETAINED_BYTES} bytes`
-      : 'waiting for the current values';
+    const wait = this.isLossy ? `the retained messages exceed ${MAX_RETAINED_BYTES} bytes` : WAITING;
     // After a reload or a takeover, the budget can delay the first connection for long.
     const isWaiting = this.held.has(outlet) || (this.phase === 'closed' && outlet.hasWorked);
     outlet.setProblem(this.problem ?? (isWaiting ? this.parts.statistics.reason(wait) : undefined));

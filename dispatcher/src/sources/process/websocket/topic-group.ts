@@ -82,6 +82,12 @@ export class Topic {
     for (const { state } of this.routes) state.restart();
   }
 
+  /** Ends an outage. Its gap goes first, so that a value from before it is never live. */
+  resume(): void {
+    if (this.owesGap) this.reportGap();
+    this.setProblem(undefined);
+  }
+
   reportGap(): void {
     this.owesGap = false;
     for (const { state } of this.routes) state.gap();
@@ -208,8 +214,7 @@ export class TopicGroup {
     topic.isSilent = false;
     topic.maxBatch = undefined;
     topic.rejections = 0;
-    topic.setProblem(undefined);
-    if (topic.owesGap) topic.reportGap();
+    topic.resume();
   }
 
   /** Time until a topic that is backing off may be subscribed, in ms. Undefined if there is none. */
@@ -269,9 +274,7 @@ export class TopicGroup {
     // A topic with earlier data has missed messages since it was rejected, or since another runner had it.
     topic.owesGap ||= topic.isInherited || (!isFlowing && topic.hasWorked);
     // A topic that has been silent stays stale until data arrives.
-    if (topic.isSilent) return;
-    topic.setProblem(undefined);
-    if (topic.owesGap) topic.reportGap();
+    if (!topic.isSilent) topic.resume();
   }
 }
 

@@ -116,10 +116,13 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const route = this.routers.get(service)?.routes.get(name) ?? this.addRoute(service, name, outlet);
     route.expiry.stop();
     this.unused.delete(route);
+    // A stream that a reload has moved here may have missed messages in between. The topic's values are newer.
+    if (outlet.wasMoved) {
+      outlet.load.begin();
+      outlet.load.gap();
+    }
     route.state.add(outlet);
     route.topic.group.triage?.join(route.topic, outlet);
-    // A stream that a reload has moved here may have missed messages in between.
-    if (outlet.wasMoved) outlet.load.gap();
     return () => this.leave(service, route, outlet);
   }
 
