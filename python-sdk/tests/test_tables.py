@@ -99,6 +99,30 @@ async def test_a_table_drops_the_keys_that_were_deleted_while_its_dispatcher_res
 
 
 @in_loop
+async def test_a_table_is_retried_when_its_handler_fails_after_a_restart_of_the_dispatcher(start_dispatcher):
+    dispatcher = start_dispatcher(services=[{"code": KEYED, "keep": "lastPerKey", "retry": True}])
+    runs = 0
+
+    async def rows():
+        nonlocal runs
+        runs += 1
+        if runs == 2:
+            raise OSError("the database is down")
+        yield Response(runs, key="run")
+        yield SnapshotEnd()
+        await asyncio.Event().wait()
+
+    async with trunkline.connect(dispatcher.address) as client, client.table(KEYED) as table:
+        client.provide(KEYED)(rows)
+        await table.ready()
+        dispatcher.kill()
+        await until(lambda: client.state == "disconnected")
+        dispatcher.start()
+        await table.ready()
+        assert (table.status, table) == ("live", {"run": 3})
+
+
+@in_loop
 async def test_tables_converge_through_reconnects_gaps_and_provider_restarts(address, n, monkeypatch):
     monkeypatch.setattr("trunkline._table_state.FIRST_DELAY", 0.001)
     monkeypatch.setattr("trunkline._table_state.LONGEST_DELAY", 0.01)

@@ -179,15 +179,17 @@ export class LiveClient extends Events<ClientEvents> implements AsyncDisposable 
     code: number,
     options: Lenient<SubscribeOptions>,
     handler: MessageHandler | undefined,
-    isTable = false,
+    table?: { isTable: boolean; acceptedBefore: boolean },
   ): Subscription {
     const fields = requestFields(code, options, this.log);
     if (handler !== undefined && typeof handler !== 'function') {
       throw new TrunklineError('OPTION_INVALID', 'the handler must be a function');
     }
     const { signal, ordered = true } = options;
-    const entry = this.#subscriptions.add(fields);
-    if (isTable) entry.makeTable();
+    const entry = this.#subscriptions.add(
+      table?.acceptedBefore ? { ...fields, terms: { ...fields.terms, acceptedBefore: true } } : fields,
+    );
+    if (table?.isTable) entry.makeTable();
     const subscription = new Subscription(code, options.params, handler, ordered, entry);
     entry.attach(inputOf(subscription), signal);
     this.#subscriptions.send(entry);
@@ -240,7 +242,8 @@ export class LiveClient extends Events<ClientEvents> implements AsyncDisposable 
       context: this.connection.context,
       log: this.log,
       isLatestOnly,
-      subscribe: (handler) => this.#subscribe(code, terms, handler, !isLatestOnly),
+      subscribe: (handler, acceptedBefore) =>
+        this.#subscribe(code, terms, handler, { isTable: !isLatestOnly, acceptedBefore }),
       ended: () => this.#tables.delete(table),
     });
     this.#tables.add(table);

@@ -54,8 +54,8 @@ export interface TableOwner {
   readonly log: Log;
   /** Whether the table holds only the latest response. Each response is then a complete state, and so ends a gap. */
   readonly isLatestOnly: boolean;
-  /** Starts a subscription with a complete snapshot. */
-  subscribe(handler: (message: Message) => void): Subscription;
+  /** Starts a subscription with a complete snapshot. It has no position that would show an earlier acceptance. */
+  subscribe(handler: (message: Message) => void, acceptedBefore: boolean): Subscription;
   ended(): void;
 }
 
@@ -89,6 +89,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #rows = new Map<string, Value>();
   /** Receives the responses. It differs from `#rows` while a new state is incomplete. */
   #target = this.#rows;
+  #wasAccepted = false;
   #hasLoaded = false;
   #hasSnapshot = false;
   /** What the dispatcher has reported about the provider's state. */
@@ -238,7 +239,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
   #subscribe(): void {
     const { context } = this.#owner;
     const previous = this.#subscription;
-    const subscription = this.#owner.subscribe((message) => this.#apply(message));
+    const subscription = this.#owner.subscribe((message) => this.#apply(message), this.#wasAccepted);
     this.#subscription = subscription;
     this.#subscribedAt = context.clock.now();
     this.#startOver();
@@ -247,6 +248,7 @@ export class Table<Value = unknown> extends Events<TableEvents> implements Reado
     let hasSnapshot = false;
     let isUpToDate = false;
     subscription.on('accepted', ({ snapshot, resumed, epoch, sequence }) => {
+      this.#wasAccepted = true;
       hasSnapshot = snapshot;
       const latest = this.#latest;
       isUpToDate = latest?.sequence === sequence && sameBytes(latest.epoch, epoch);

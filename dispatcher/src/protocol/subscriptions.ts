@@ -34,6 +34,7 @@ import { callerTimedOut } from '../streams/outcomes/overload.js';
 import { firstStage, requestTimedOut } from '../streams/outcomes/request-progress.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
+import { noteAcceptance } from '../streams/status/acceptance.js';
 import { isUnhandled } from '../streams/status/notices.js';
 import { SHUTDOWN_REASON } from '../streams/status/stream-status.js';
 import type { Stream } from '../streams/stream.js';
@@ -188,7 +189,8 @@ export class Subscriptions {
     if (!(member instanceof StreamMember) || member.requestCount > 1) return;
     const use = readU53(batch, at + OFFSET.sequence);
     const waiting = reportedWaiting(use);
-    if (waiting === undefined) member.lane.stream.ensureLinger().setIdle(member, use !== StreamUse.IN_USE);
+    if (use === StreamUse.ACCEPTED_BEFORE) noteAcceptance(member.lane.stream);
+    else if (waiting === undefined) member.lane.stream.ensureLinger().setIdle(member, use !== StreamUse.IN_USE);
     else noteWaiting(member, waiting);
   }
 
@@ -289,6 +291,8 @@ export class Subscriptions {
     const variant = other === undefined ? '' : this.variantBeside(other, overflow, request);
     if (fields.removals) stream.askForRemovals();
     noteResumption(stream, peer, start);
+    // A client has its epoch from an acceptance, whereas a node computes it.
+    if (fields.acceptedBefore || (start.epoch.length > 0 && peer.principal !== NODE)) noteAcceptance(stream);
     const lane = this.lane(stream, variant === '' ? options : { ...options, variant });
     if (options.filter !== undefined && (fields.call || peer.isDownstream)) stream.specialLanes!.tracksResult = true;
     const pending = stream.status === 'pending' ? startOf(copyStart(start), fields) : undefined;

@@ -44,6 +44,8 @@ export interface RelayPort {
   servesCalls(code: number): boolean;
   /** @internal Tells the upstream dispatcher who waits for the subscription's outcome, if that has changed. */
   reviewWaiting(upstream: Upstream, change: 'call' | 'subscriber' | 'left'): void;
+  /** @internal Tells the upstream dispatcher that the subscription's request has been accepted before. */
+  reportAcceptance(upstream: Upstream): void;
   /** Returns the time up to which the subscription's snapshot counts as making progress, in ms. */
   snapshotProgressAt(upstream: Upstream): number;
 }

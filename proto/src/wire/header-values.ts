@@ -78,6 +78,8 @@ export const StreamUse = {
   CALLER_WAITS: 2,
   READERS_WAIT: 3,
   NOBODY_WAITS: 4,
+  /** Sets `accepted_before` for a request that has been sent. This too leaves it idle or in use. */
+  ACCEPTED_BEFORE: 5,
 } as const;
 
 /** The `sequence` of a SKIP, which says whether responses are skipped for a late reader (§49). */

@@ -61,6 +61,7 @@ interface RequestFields extends Partial<Trace> {
   command?: boolean;
   origin?: Uint8Array;
   userVerified?: boolean;
+  acceptedBefore?: boolean;
 }
 const requestFields = codec<RequestFields>('Request', {
   request: 0,
@@ -83,6 +84,7 @@ const requestFields = codec<RequestFields>('Request', {
   command: false,
   origin: none,
   userVerified: false,
+  acceptedBefore: false,
 });
 /** @internal */
 export interface Request extends RequestFields {
@@ -193,6 +195,7 @@ function readField(fields: Request, tag: number): void {
   else if (tag === 0x7a) fields.execution = readNonEmpty();
   else if (tag === 0x90 && reader.highFlag()) fields.command = true;
   else if (tag === 0xa0 && reader.highFlag()) fields.userVerified = true;
+  else if (tag === 0xa8 && reader.highFlag()) fields.acceptedBefore = true;
   else reader.odd = true;
 }
 
@@ -220,6 +223,7 @@ export interface Terms {
   readonly command?: boolean;
   readonly origin?: Uint8Array;
   readonly userVerified?: boolean;
+  readonly acceptedBefore?: boolean;
 }
 
 /**
@@ -235,6 +239,7 @@ export function writeRequest(request: number, params: Uint8Array | string, terms
     .text(0x7a, terms.execution ?? '')
     .highFlag(0x90, terms.command === true);
   if (terms.userVerified) writer.highFlag(0xa0, true);
+  if (terms.acceptedBefore) writer.highFlag(0xa8, true);
   if (!writer.odd && terms.origin === undefined) return inScratch();
   const bytes = typeof params === 'string' ? keyBytes(params) : params;
   return whole(requestFields.encode({ ...terms, request, params: bytes, start }));
@@ -294,7 +299,7 @@ export const request: Codec<Request> = {
       .text(0x7a, value.execution ?? '')
       .highFlag(0x90, value.command === true);
     const isRare = writer.odd || value.traceparent || value.tracestate || value.origin || value.userVerified;
-    return isRare ? requestFields.encode(value) : writer.done();
+    return isRare || value.acceptedBefore ? requestFields.encode(value) : writer.done();
   },
   decode(bytes) {
     const {
@@ -308,6 +313,7 @@ export const request: Codec<Request> = {
       command,
       origin,
       userVerified,
+      acceptedBefore,
       ...common
     } = requestFields.decode(bytes);
     // Most requests have none of these fields, and keep the shape that the fast decoder creates.
@@ -323,6 +329,7 @@ export const request: Codec<Request> = {
       ...(command && { command }),
       ...(origin !== undefined && origin.length > 0 && { origin }),
       ...(userVerified && { userVerified }),
+      ...(acceptedBefore && { acceptedBefore }),
     };
     const given = fields.start as unknown as trunkline.Start.$Properties | undefined;
     if (given === undefined) return { ...fields, start: KEPT };

@@ -87,6 +87,7 @@ class Request(Payload):
     command: bool = False
     origin: bytes = b""
     user_verified: bool = False
+    accepted_before: bool = False
 
 
 @dataclass

@@ -60,8 +60,10 @@ class _Feed(Stream):
     def __init__(self, state: "TableState", params: bytes, options: SubscribeOptions) -> None:
         super().__init__(state.requests, state.code, params, options)
         self._state = state
+        self._request.accepted_before = state.was_accepted
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
+        self._state.was_accepted = True
         if accepted.table:
             self._state.on_load(LoadPhase.LOADING if accepted.loading else LoadPhase.COMPLETE)
             super().on_accepted(route, accepted)
@@ -124,6 +126,8 @@ class TableState:
         # Receives the responses. It differs from `rows` while a new state is incomplete.
         self._target = self.rows
         self._undecoded: set[str] = set()
+        # A new subscription has no position, so it reports an earlier acceptance itself (M-150).
+        self.was_accepted = False
         self._has_loaded = False
         self._has_snapshot = False
         # What the dispatcher has reported about the provider's state.

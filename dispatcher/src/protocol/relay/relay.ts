@@ -30,6 +30,7 @@ import { isInterruption } from '../../streams/delivery/announcements.js';
 import { announceSkip, setRelayedState } from '../../streams/delivery/skipping.js';
 import type { ServiceFacts } from '../../streams/inheritance.js';
 import { keysMarked, responsesLost } from '../../streams/retained/completeness.js';
+import { wasAccepted } from '../../streams/status/acceptance.js';
 import { firstResponse } from '../../streams/status/event-runs.js';
 import { noteSource, reportSource, reviewSource } from '../../streams/status/source-health.js';
 import { BOUNDARY, forwardLiveReport, markBoundary, updateStatus } from '../../streams/status/stream-status.js';
@@ -177,6 +178,12 @@ export class Relay implements RelayPort {
     this.reviewWaiting(upstream, 'call');
   }
 
+  reportAcceptance(upstream: Upstream): void {
+    const { generation: line, stream } = upstream;
+    if (this.requests.has(line) && reportsAcceptance(upstream))
+      this.peer?.session.send({ type: Type.IDLE, code: stream.code, line, sequence: StreamUse.ACCEPTED_BEFORE });
+  }
+
   reviewWaiting(upstream: Upstream, change: WaitingChange): void {
     const { generation, stream } = upstream;
     const request = this.requests.get(generation);
@@ -201,6 +208,7 @@ export class Relay implements RelayPort {
       call: isForwardedAsCall(stream),
       execution: stream.execution,
       userVerified: stream.service.definition.perUser === true,
+      acceptedBefore: reportsAcceptance(upstream),
     };
     let written = payload.writeRequest(id, keyBytes(params), terms, start);
     if (trace !== undefined) written = payload.writeTracedRequest(written, trace, session.peerMaxMessage);
@@ -610,6 +618,12 @@ export class Relay implements RelayPort {
   ): void {
     this.messages.pass(session, upstream, batch, start, end, count);
   }
+}
+
+/** A standby that retried its handler would hold a stream that is better off waiting for its own provider. */
+function reportsAcceptance(upstream: Upstream): boolean {
+  const stream = streamOf(upstream);
+  return wasAccepted(stream) && stream.failover?.canWaitWithout(upstream.provider) !== true;
 }
 
 const SOURCE_SILENT = 'provider silent';

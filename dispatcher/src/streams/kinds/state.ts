@@ -24,6 +24,8 @@ export class StreamState {
   isDetached = false;
   /** Whether the service's params schema has changed since the stream's params were completed. */
   hasOlderParams = false;
+  /** Whether a subscriber has reported, while the stream was pending, that the request had been accepted before. */
+  isAcceptedBefore = false;
 
   // The subscribers
   special: SpecialLanes | undefined = undefined;

@@ -125,13 +125,18 @@ export class Failover implements TimerOwner {
     this.advance(upstream, upstream.provider);
   }
 
+  /** Whether the stream can wait at another provider if this one rejects it. */
+  canWaitWithout(provider: Provider): boolean {
+    const place = this.fallback?.provider ?? this.state.waitsAt;
+    return place?.up === true && place !== provider;
+  }
+
   /** Returns true if the stream continues after an error, because it can wait at another provider. */
   skipsRejection(upstream: Upstream, ending: Ending): boolean {
     const { stream } = this;
     const { provider, state } = upstream;
-    const place = this.fallback?.provider ?? this.state.waitsAt;
     if (state !== 'requested' && this.primary === undefined) return false;
-    if (isSuccess(ending) || !place?.up || place === provider) return false;
+    if (isSuccess(ending) || !this.canWaitWithout(provider)) return false;
     if (!this.skip(upstream, 'rejected')) return false;
     this.rejection = `${ending.code}: ${ending.message}`.slice(0, MAX_REJECTION);
     warnOnce(stream.service, stream, REJECTED, { provider: provider.label, error: this.rejection });

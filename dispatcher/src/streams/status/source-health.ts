@@ -6,6 +6,7 @@ import { backoffDelay } from '../../queues/index.js';
 import { failsWithoutRetry } from '../answers/call-rules.js';
 import { waitingOf } from '../answers/waiting.js';
 import type { Stream } from '../stream.js';
+import { wasAccepted } from './acceptance.js';
 import { reportLoss } from './continuity.js';
 import { reportMove } from './moves.js';
 import { Recovery } from './recovery.js';
@@ -384,7 +385,7 @@ export function isRetried(stream: Stream, upstream: Upstream, ending: Ending): b
   if (retryable === true && (service.definition.retry !== undefined || upstream.servedBy === 'table')) return true;
   const hasFailed = upstream.servedBy === 'handler' && (retryable === true || !DELIBERATE.includes(code));
   // A stream that fails before its acceptance may have invalid params, and a retry would make a caller wait in vain.
-  if (hasFailed && stream.status !== 'pending' && stream.kind.retriesExceptions(stream) && waitingOf(stream) === 'none')
+  if (hasFailed && wasAccepted(stream) && stream.kind.retriesExceptions(stream) && waitingOf(stream) === 'none')
     return true;
   if (failover?.isCausedByOutage && !failsWithoutRetry(stream)) return retryable === true || FAILURES.includes(code);
   // A refetch follows a gap closely, when the source is likely to be still down. It must not end a stream that worked.
