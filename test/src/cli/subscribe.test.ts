@@ -135,8 +135,13 @@ test('sub waits for an unavailable dispatcher and survives its restart', async (
   await daemon.kill();
   await daemon.start();
   await sub.until(() => bodies() === 2, 'the command has resubscribed');
-  const states = sub.objects.filter(({ event }) => event === 'status').map(({ state }) => state);
-  assert.deepEqual([...new Set(states)].sort(), ['disconnected', 'live']);
+  const seen = () => sub.objects.map(({ event, state, body }) => (event === 'status' ? state : body));
+  await sub.until(() => seen().at(-1) === 'live', 'the value is live');
+  const sinceRestart = seen().slice(seen().lastIndexOf('disconnected'));
+  assert.deepEqual(
+    sinceRestart.filter((each) => each === 'here' || each === 'live'),
+    ['here', 'live'],
+  );
   assert.equal(await sub.kill('SIGTERM'), 0);
 });
 

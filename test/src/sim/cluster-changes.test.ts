@@ -115,7 +115,8 @@ test('a handover is reported as one gap before the next response, and counts as 
   await system.wait(1000);
   assert.ok(runs > params.length);
   for (const events of streams) {
-    const changes = events.filter((event, index) => /^(run|gap)/.test(event) && event !== events[index - 1]);
+    const seen = events.filter((event) => /^(run|gap)/.test(event));
+    const changes = seen.filter((event, index) => event.startsWith('gap') || event !== seen[index - 1]);
     assert.match(changes.join(), /^run \d+(,gap 0 history,run \d+)*$/);
   }
   assert.equal(system.nodes.get('a')!.dispatcher.core.counters.unrecorded, runs - params.length);

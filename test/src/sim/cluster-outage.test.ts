@@ -8,7 +8,7 @@ for (const [alone, push] of [
   ['stop', false],
 ] as const) {
   test(`${push ? 'pushed' : 'provided'} streams are live soon after a NATS outage, with alone: ${alone}`, async () => {
-    const system = new ScriptedCluster([{ code: 1, push }]);
+    const system = new ScriptedCluster([{ code: 1, push, params: { properties: { id: { type: 'integer' } } } }]);
     system.alone = alone;
     for (const node of 'ab') await system.start(node);
     if (!push) system.provide(['a', 'b'], 1, () => {});
