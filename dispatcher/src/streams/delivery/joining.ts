@@ -1,5 +1,4 @@
-import { payload, sameBytes } from '@trunkline/proto/internal';
-import { isReadAsCall } from '../answers/call-rules.js';
+import { payload } from '@trunkline/proto/internal';
 import type { ResponseSource } from '../retained/response-source.js';
 import type { StreamMember } from './member.js';
 import type { Resumption } from './resumption.js';
@@ -31,14 +30,3 @@ export const needsOnlyResult = ({ member: { peer }, request, start }: Joining): 
  */
 export const returnsToEmptyStream = ({ member, start, resumption }: Joining): boolean =>
   resumption.kind === 'fresh' && start.epoch.length > 0 && start.sequence + member.lane.stream.sequence === 0;
-
-/**
- * Whether a subscriber may have received the events of an edge's ring under other sequence numbers. The upstream stream
- * outlasts the edge's, so another epoch does not mean other events. The change of epoch is the gap for those it misses.
- */
-export function mayHaveReadRing({ lane: { stream } }: StreamMember, start: Start, epoch: Uint8Array): boolean {
-  if (start.sequence === 0 || start.epoch.length === 0 || sameBytes(start.epoch, epoch)) return false;
-  // A state and an answer are read from their beginning again.
-  if (start.state || start.removals || stream.answerLog !== undefined || isReadAsCall(stream)) return false;
-  return stream.history?.isState === false && stream.service.relaysEvents(stream.code);
-}

@@ -11,7 +11,7 @@ import { acceptedStatus, announceCaughtUp, reportsSilence } from '../status/stre
 import type { Stream } from '../stream.js';
 import { NOWHERE } from './announcements.js';
 import { handlerLossAt } from './handler-failures.js';
-import { type Joining, mayHaveReadRing, needsOnlyResult, type Start } from './joining.js';
+import { type Joining, needsOnlyResult, type Start } from './joining.js';
 import { groupOf, type Lane, type SpecialLane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { noteReader } from './replaced-events.js';
@@ -50,8 +50,7 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   if (start.state === true && roleFilter !== '' && isReadAsCall(stream)) stream.specialLanes!.tracksResult = true;
   const copy = copyOf(member, roleFilter);
   const epoch = epochOf(member, roleFilter);
-  const source =
-    isDuplicate || mayHaveReadRing(member, start, epoch) ? undefined : sourceFor(member, start.from === LIVE);
+  const source = isDuplicate ? undefined : sourceFor(member, start.from === LIVE);
   if (source !== undefined && lane.holdsMessages) skipDelayed(member, source);
   const resumption = decideResumption(start, {
     isDuplicate,
