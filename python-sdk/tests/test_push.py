@@ -155,3 +155,20 @@ def test_a_push_that_names_its_user_needs_a_per_user_service(start_dispatcher, i
         trunkline.sync.push(client, INBOX, "hi", params={"room": 1}, user="token:ada")
         with client.subscribe(INBOX, {"room": 1}) as inbox:
             assert inbox.receive().text() == "hi"
+
+
+@in_loop
+async def test_a_lost_value_is_stale_through_restarts_and_only_for_its_holder(start_dispatcher):
+    dispatcher = await asyncio.to_thread(start_dispatcher, services=[{"code": INBOX, **PUSHED, "keep": "last"}])
+    async with trunkline.connect(dispatcher.address) as client:
+        holder, other = (client.subscribe(INBOX, params={"door": door}) for door in "ab")
+        await trunkline.push(client, INBOX, "closed", params={"door": "a"})
+        await holder.receive()
+        positions = [each._stream.position for each in (holder, other)]
+        for _ in range(2):
+            await until(lambda: all(each.epoch for each in positions))
+            old = {each.epoch for each in positions}
+            dispatcher.kill()
+            await asyncio.to_thread(dispatcher.start)
+            await until(lambda old=old: old.isdisjoint(each.epoch for each in positions))
+            assert (holder.status.state, other.status.state) == ("stale", "live")

@@ -44,8 +44,6 @@ export interface StreamClusterState {
   readonly continuousSince: number;
   /** Called after a subscriber's request has been accepted and its snapshot has been queued. */
   accepted(member: StreamMember, start: payload.Start): void;
-  /** Whether a sequence number is the start of an owner's numbering, which no response has. */
-  startsTerm(sequence: number): boolean;
   /** Called after a pending stream has gone back to the start of the run that it repeats. */
   rewound(): void;
   /** Notifies the other nodes that the retained keys up to a sequence number are outdated. */

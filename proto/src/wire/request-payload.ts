@@ -29,6 +29,8 @@ export interface Start {
   count?: number;
   /** The sequence number at which the rows of a resuming table were current (PROTOCOL.md §37). */
   base?: number;
+  /** Whether the resuming subscriber has received no response, in any epoch (PROTOCOL.md §31.3). */
+  empty?: boolean;
 }
 
 /** @internal Maximum length of an execution key, in UTF-16 code units. */
@@ -127,6 +129,7 @@ function readStart(): Start | undefined {
     else if (tag === 0x1a) start.epoch = reader.view();
     else if (tag === 0x20) start.count = reader.varint();
     else if (tag === 0x28) start.base = reader.varint();
+    else if (tag === 0x30 && reader.varint() !== 0) start.empty = true;
     else reader.odd = true;
   }
   if (reader.position !== end || start.base === 0) reader.odd = true;
@@ -280,6 +283,7 @@ function fillRequest(request: number, params: Uint8Array | string, terms: Terms,
   writer
     .u64(0x20, start.count ?? 0)
     .u64(0x28, start.base ?? 0)
+    .flag(0x30, start.empty === true)
     .close(from);
 }
 
@@ -338,6 +342,7 @@ export const request: Codec<Request> = {
       sequence: plain(given.sequence ?? 0) as number,
       epoch: given.epoch ?? none,
       count: plain(given.count ?? 0) as number,
+      ...(given.empty && { empty: true }),
     };
     const base = plain(given.base ?? 0) as number;
     return { ...fields, start: base === 0 ? read : { ...read, base } };

@@ -63,6 +63,7 @@ class Start(Payload):
     epoch: bytes = b""
     count: int = 0
     base: int = 0
+    empty: bool = False
 
 
 @dataclass

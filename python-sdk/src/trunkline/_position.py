@@ -18,6 +18,8 @@ class Position:
         self.is_gap_due = False
         self._start = start
         self._is_known = False
+        # An application that has supplied a position may hold the responses of an earlier subscription.
+        self._is_empty = start.from_ != payloads.AFTER
         # Responses up to this sequence number precede the subscription, so they are never reported as lost.
         self._since = 0
         # Responses received beyond `sequence`, on a line that delivers out of order.
@@ -34,7 +36,8 @@ class Position:
         self._is_resuming = self._is_known or self._start.from_ == payloads.AFTER
         if not self._is_known:
             return self._start
-        return payloads.Start(payloads.LIVE if is_live else payloads.AFTER, self.sequence, self.epoch, self.count)
+        from_ = payloads.LIVE if is_live else payloads.AFTER
+        return payloads.Start(from_, self.sequence, self.epoch, self.count, empty=self._is_empty)
 
     def begin(self, accepted: payloads.Accepted, joined: int) -> tuple[int, bool]:
         """Applies ACCEPTED. Returns the sequence that live responses follow, and whether the history was replaced."""
@@ -70,6 +73,7 @@ class Position:
 
     def take_live(self, messages: list[Message], joined: int) -> list[Message]:
         """Returns the live responses that are new for this subscription."""
+        self._is_empty = False
         floor = self._floor(joined)
         if self._is_late:
             return [each for each in messages if each.sequence > floor and self._take_ahead(each.sequence)]
@@ -80,6 +84,7 @@ class Position:
         return messages
 
     def take_snapshot(self, messages: list[Message]) -> list[Message]:
+        self._is_empty = False
         self._since = min(self._since, messages[0].sequence)
         if self._expects_delayed:
             new = [each for each in messages if self._take_ahead(each.sequence)]

@@ -40,6 +40,7 @@ const FLAG_LOSS = 128;
 const FLAG_OVERFLOW = 256;
 const FLAG_PARTIAL = 512;
 const FLAG_DECLARED = 1024;
+const FLAG_RECEIVED = 2048;
 
 /** The part of the client's subscription table that an individual subscription uses. */
 export interface EntryOwner {
@@ -334,7 +335,10 @@ export class SubscriptionEntry implements SubscriptionOwner {
     const { LIVE, AFTER } = payload.StartFrom;
     const again = sequence !== NO_POSITION;
     this.set(FLAG_RESUMING, again || start.from === AFTER);
-    return again ? { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count } : start;
+    if (!again) return start;
+    // An application that has supplied a position may hold the responses of an earlier subscription.
+    const empty = (this.flags & FLAG_RECEIVED) === 0 && start.from !== AFTER;
+    return { from: start.from === LIVE ? LIVE : AFTER, sequence, epoch: keyBytes(this.epoch), count, empty };
   }
 
   /** Clears the subscription's per-session state after the session is lost. */
@@ -395,6 +399,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
   /** Records a live response. Returns false if the response is a duplicate or predates the subscription. */
   take(sequence: number): boolean {
     if (sequence <= this.floor) return false;
+    this.flags |= FLAG_RECEIVED;
     if (!this.late) {
       if (sequence > this.resume) this.resume = sequence;
       return true;
@@ -404,6 +409,7 @@ export class SubscriptionEntry implements SubscriptionOwner {
 
   /** Records a snapshot response, and returns false for a duplicate. Snapshot responses arrive in sequence order. */
   takeSnapshot(sequence: number): boolean {
+    this.flags |= FLAG_RECEIVED;
     this.since = Math.min(this.since, sequence);
     const awaitsDelayed = this.late && this.resuming;
     const isNew = !awaitsDelayed || this.takeAhead(sequence);

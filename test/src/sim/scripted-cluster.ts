@@ -23,6 +23,8 @@ export class ScriptedCluster {
   readonly nodes = new Map<string, { readonly process: SimProcess; readonly dispatcher: Dispatcher }>();
   /** The option of the nodes that start from now on. */
   alone: 'stop' | 'keep' = 'stop';
+  /** The services of the nodes that differ from the others, such as an edge. */
+  readonly servicesOf = new Map<string, object[]>();
   private processes = 0;
 
   /** @param isStandalone True to run a dispatcher without clustering. */
@@ -62,7 +64,7 @@ export class ScriptedCluster {
     const dispatcher = new Dispatcher({
       context: process.context,
       transport: this.network.transport(process),
-      configuration: this.configuration(node, this.services, settings),
+      configuration: this.configuration(node, this.servicesOf.get(node) ?? this.services, settings),
       handlers: noHandlers,
       log: silentLog,
       ...(!this.isStandalone && { joinCluster, cluster }),

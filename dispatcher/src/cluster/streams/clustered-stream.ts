@@ -160,10 +160,6 @@ export class ClusteredStream implements StreamClusterState {
     if (this.stream.history !== undefined) this.stream.history.dropped = sequence;
   }
 
-  startsTerm(sequence: number): boolean {
-    return sequence % TERM === 0;
-  }
-
   rewound(): void {
     this.skipped = this.stream.sequence;
     this.continuousSince = this.stream.sequence;

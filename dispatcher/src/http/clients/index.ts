@@ -303,7 +303,13 @@ export class HttpClients implements StreamServices {
       start:
         after === undefined
           ? { from, sequence: 0, epoch: NO_EPOCH }
-          : { from: AFTER, sequence: after.sequence, epoch: fromBase64(after.epoch), count: after.count },
+          : {
+              from: AFTER,
+              sequence: after.sequence,
+              epoch: fromBase64(after.epoch),
+              count: after.count,
+              empty: after.empty,
+            },
     });
     if (request.method === 'HEAD') {
       this.checkAdmission(opened, message);
@@ -319,6 +325,7 @@ export class HttpClients implements StreamServices {
       format,
       after,
       isFromStart,
+      awaitsFirstValue: service?.definition.keep.mode === 'last' && (after?.empty ?? true),
       heartbeat,
     });
     session.send(message);

@@ -19,7 +19,7 @@ import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
 import { type Ending, endingOf, errorFields, refusalOf } from './errors.js';
 import { type EventCache, type EventFormat, NDJSON } from './event-formats.js';
-import { END_ID, type EventId, toBase64 } from './event-id.js';
+import { EMPTY_SUFFIX, END_ID, type EventId, toBase64 } from './event-id.js';
 import { EventSocket, type SocketServices } from './event-socket.js';
 import type { LocalSession, SessionListener } from './local-session.js';
 
@@ -45,6 +45,8 @@ export interface StreamRequest {
   readonly after: EventId | undefined;
   /** Whether the client wants every response: it does not resume, start with live responses or join a group. */
   readonly isFromStart: boolean;
+  /** Whether the service keeps a last value, and the client has had none. */
+  readonly awaitsFirstValue: boolean;
   /** Interval of the heartbeat events that replace the keep-alive bytes, in ms. */
   readonly heartbeat: number | undefined;
 }
@@ -93,6 +95,7 @@ export class StreamResponse implements SessionListener {
   private hasLoaded: boolean;
   /** Whether the client has asked for a stream from its start, and joined midway one that retains nothing. */
   private hasMissedStart = false;
+  private awaitsFirstValue: boolean;
 
   constructor(
     private readonly services: StreamServices,
@@ -101,6 +104,7 @@ export class StreamResponse implements SessionListener {
     private readonly request: StreamRequest,
   ) {
     this.resume = new ResumePosition(request.after);
+    this.awaitsFirstValue = request.awaitsFirstValue;
     session.listen(this);
     this.hasLoaded = request.after !== undefined;
     this.nonce = toBase64(session.nonce);
@@ -117,7 +121,7 @@ export class StreamResponse implements SessionListener {
   }
 
   private get id(): string {
-    return this.idAt(this.resume.sequence, this.resume.count);
+    return this.idAt(this.resume.sequence, this.resume.count) + (this.awaitsFirstValue ? EMPTY_SUFFIX : '');
   }
 
   private idAt(position: number, count: number): string {
@@ -265,6 +269,7 @@ export class StreamResponse implements SessionListener {
       const flags = batch[at + OFFSET.flags]! & SNAPSHOT_FLAGS;
       const sequence = readU53(batch, at + OFFSET.sequence);
       if (flags === Flag.SNAPSHOT || (flags === 0 && sequence > this.floor)) {
+        this.awaitsFirstValue = false;
         at =
           flags === 0 && this.resume.count === 0 ? this.shared(batch, at, end) : this.individual(batch, at, end, flags);
         continue;

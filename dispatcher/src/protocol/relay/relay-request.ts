@@ -6,6 +6,7 @@ import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { ROLE_HASH_BYTES } from '../../streams/delivery/snapshot.js';
 import { isStateMode } from '../../streams/inheritance.js';
 import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
+import { hasNoValue } from '../../streams/status/state-wait.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Resync } from './resync.js';
 
@@ -93,7 +94,7 @@ export class RelayRequest {
       this.position = new ResumePosition(place.position);
       this.generation = place.generation;
       this.resumedRunAt = place.resumedRunAt ?? place.upstream.startedAt;
-      return { from: AFTER, sequence, epoch: keyBytes(epoch), count };
+      return { from: AFTER, sequence, epoch: keyBytes(epoch), count, empty: hasNoValue(streamOf(this.upstream)) };
     }
     const { keep, inherits } = streamOf(this.upstream).definition;
     const { mode } = keep;

@@ -1,7 +1,8 @@
 import { assignProviders } from '../assignment.js';
 import { returnsToEmptyStream } from '../delivery/joining.js';
+import { isResuming } from '../delivery/resumption.js';
 import { beginPush } from '../pushed.js';
-import { expectsState, isReturning } from '../status/state-wait.js';
+import { expectsState, mayHoldState } from '../status/state-wait.js';
 import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
 import { PushState } from './state.js';
@@ -23,9 +24,11 @@ export const push: StreamKind = {
 
   /** Nobody repeats a value that the dispatcher has lost. A reader that has never had one is not wrong without it. */
   outdatesReader(joining) {
-    const { stream } = joining.member.lane;
-    if (!isReturning(joining) || !expectsState(stream) || stream.completeness!.isCurrent) return false;
-    const { sequence } = joining.start;
-    return (sequence > 0 && stream.cluster?.startsTerm(sequence) !== true) || stream.completeness!.wait !== undefined;
+    const { member, start, resumption } = joining;
+    const { stream } = member.lane;
+    if (!mayHoldState(joining) || !expectsState(stream) || stream.completeness!.isCurrent) return false;
+    // Outside a cluster, this stream has accepted every reader of its epoch, and has a wait if one held a value.
+    const isKnown = stream.cluster === undefined && isResuming(resumption) && start.sequence === 0;
+    return !isKnown || stream.completeness!.wait !== undefined;
   },
 };

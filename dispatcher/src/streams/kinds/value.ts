@@ -1,6 +1,6 @@
 import { isReadAsCall } from '../answers/call-rules.js';
 import { returnsToEmptyStream } from '../delivery/joining.js';
-import { awaitState, expectsState, isReturning } from '../status/state-wait.js';
+import { awaitState, expectsState, mayHoldState } from '../status/state-wait.js';
 import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
 
@@ -29,6 +29,6 @@ export const value: StreamKind = {
 
   outdatesReader(joining) {
     const { stream } = joining.member.lane;
-    return isReturning(joining) && expectsState(stream) && !stream.completeness!.isCurrent;
+    return mayHoldState(joining) && expectsState(stream) && !stream.completeness!.replacesEarlierState;
   },
 };

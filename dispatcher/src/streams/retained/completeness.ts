@@ -7,7 +7,7 @@ import { warnOnce } from '../provider-choice.js';
 import { outdateKeys, retainsState } from '../status/continuity.js';
 import { loadWaitOf, mayBeSlowCall, overdueReason, reportOverdue, SILENT_SOURCE } from '../status/overdue-state.js';
 import { refetch } from '../status/source-health.js';
-import { expectsState, outdateValue, StateWait, sendsOnlyChanges } from '../status/state-wait.js';
+import { expectsState, hasNoValue, outdateValue, StateWait, sendsOnlyChanges } from '../status/state-wait.js';
 import type { Stream } from '../stream.js';
 import { Load, type LoadEvents } from './load.js';
 import { initialStateLoaded, lastStateLoaded, OutdatedKeys, SETTLED_AFTER } from './outdated-keys.js';
@@ -81,6 +81,14 @@ export class Completeness implements LoadEvents {
     if (stream.service.definition.push && !stream.isTable) return stream.history?.hasValues === true;
     if (phase === LoadPhase.COMPLETE || (phase === LoadPhase.ASSUMED && stream.isTable)) return true;
     return this.loads.some(({ isConfirmed }) => isConfirmed);
+  }
+
+  /** Whether a returning reader is current too. An upstream dispatcher is complete without a pushed value that it has lost. */
+  get replacesEarlierState(): boolean {
+    const { stream } = this;
+    if (!this.isCurrent) return false;
+    if (stream.isTable || this.phase !== LoadPhase.COMPLETE || !hasNoValue(stream)) return true;
+    return stream.upstreams.some(({ servedBy }) => servedBy !== 'dispatcher');
   }
 
   ensureWait(): StateWait {
@@ -391,7 +399,9 @@ export class Completeness implements LoadEvents {
   private reviewWait(): void {
     const { wait, stream } = this;
     if (wait === undefined || (!this.isCurrent && expectsState(stream))) return;
-    this.wait = undefined;
+    if (!wait.hasMembers || this.replacesEarlierState || !expectsState(stream)) this.wait = undefined;
+    else if (wait.isForAll) wait.isForAll = false;
+    else return;
     wait.announce();
   }
 

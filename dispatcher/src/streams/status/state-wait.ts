@@ -61,6 +61,8 @@ export class StateWait {
 export function awaitState(stream: Stream, upstream: Upstream): void {
   const { completeness, service, status } = stream;
   if (status === 'pending' || !expectsState(stream) || !(completeness!.wasComplete || stream.hasBegun)) return;
+  // No owner will send a pushed value that is lost, and its holders have their own wait.
+  if (service.definition.push && hasNoValue(stream)) return;
   const isAdded = stream.upstreams.some((other) => other !== upstream && other.state === 'live');
   if (!(isAdded && service.sendHandler.joins)) completeness!.ensureWait().isForAll = true;
 }
@@ -85,10 +87,19 @@ export function isReturning({ member, start, resumption }: Joining): boolean {
   return member.lane.stream.cluster?.nodes.includes(member) !== true;
 }
 
+/** Whether a subscriber may hold an earlier state. Its position cannot tell, because it moves with each epoch or owner. */
+export const mayHoldState = (joining: Joining): boolean =>
+  isReturning(joining) && (joining.start.empty !== true || joining.member.lane.stream.isTable);
+
+/** Whether the stream has no value to pass on. `messagesIn` also counts gaps, so a retained state is the better evidence. */
+export const hasNoValue = ({ messagesIn, history }: Stream): boolean =>
+  history?.isState === true ? !history.hasValues && !history.isIncomplete : messagesIn === 0;
+
 /** Makes the subscribers stale that hold a value which the stream has dropped. */
 export function awaitNextValue(stream: Stream): void {
   const wait = stream.completeness!.ensureWait();
   for (const { members } of stream.allLanes())
     for (const member of members) if (member.answered && !stream.cluster?.nodes.includes(member)) wait.add(member);
+  wait.isForAll = false;
   wait.announce();
 }

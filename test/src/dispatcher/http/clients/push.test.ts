@@ -137,6 +137,30 @@ test('a last value is served, recorded, and stale after staleAfter', async (t) =
   await until(() => local.dispatcher.queues.find(3)!.depth === 3, 'the events are recorded');
 });
 
+test('an event ID tells a new stream whether the page holds a last value', async (t) => {
+  const resume = async (user: string, id: string) => {
+    const { url } = await start(t, { keep: 'last' });
+    const page = await EventReader.open(t, url(`stream?params.user=${user}&lastEventId=${id}`));
+    await page.received('snapshot');
+    return { id: idOf(page), states: page.named('status').map(({ state }) => state) };
+  };
+  const idOf = (page: EventReader) => [...page.text.matchAll(/^id: (.+)$/gm)].at(-1)![1]!;
+  const { send, read } = await start(t, { keep: 'last' });
+  const [holder, other] = [await read('ada'), await read('bob')];
+  await send('ada', 1);
+  await holder.received('data: 1');
+  await other.received('snapshot');
+  let ids = [idOf(holder), idOf(other)];
+  for (let restarts = 0; restarts < 2; restarts++) {
+    const pages = [await resume('ada', ids[0]!), await resume('bob', ids[1]!)];
+    assert.deepEqual(
+      pages.map(({ states }) => states),
+      [['stale'], ['live']],
+    );
+    ids = pages.map(({ id }) => id);
+  }
+});
+
 test('a schema gives params the same type in URLs, batches and the SDK', async (t) => {
   const { url, send, read, client } = await start(t, { params: schemaOf('integer'), delta: true });
   const page = await read('42');

@@ -1,0 +1,73 @@
+// A subscriber that returns with a value gets the current one, or is stale.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { push } from '@trunkline/publisher/core';
+import { relayTo } from '../support/memory-relays.js';
+import { pushed } from '../support/pushed.js';
+import { addressOf, record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
+
+const PUSHED = { code: 1, ...pushed, keep: 'last' };
+const PROVIDED = { code: 1, keep: 'last' };
+const EDGE = { code: 1, providers: [relayTo(addressOf('a'))] };
+const DOORS = [...'012345'];
+
+/** Starts dispatchers. The one named "e" is an edge of "a". */
+async function start(service: object, nodes: string, isStandalone: boolean) {
+  const system = new ScriptedCluster([service], isStandalone);
+  system.world.drainsMicrotasks = true;
+  system.servicesOf.set('e', [EDGE]);
+  for (const node of nodes) await system.start(node);
+  await system.wait(SETTLED);
+  const restart = async (node: string) => {
+    await system.stop(node);
+    await system.wait(1500);
+    await system.start(node);
+    await system.wait(15_000);
+  };
+  return { system, restart };
+}
+
+for (const [where, nodes, readAt, restarts] of [
+  ['the dispatcher', 'a', 'a', 'aaa'],
+  ['the dispatcher behind an edge', 'ae', 'e', 'aaa'],
+  ['an edge and its dispatcher', 'ae', 'e', 'aeaae'],
+  ['the nodes of a cluster', 'abc', 'abc', 'cbacba'],
+] as const) {
+  test(`a lost pushed value is stale through restarts of ${where}, and only for its holders`, async () => {
+    const { system, restart } = await start(PUSHED, nodes, nodes !== 'abc');
+    const { client } = system.client(...readAt);
+    const { publisher } = system.publisher('a');
+    const holders = DOORS.map((door) => client.subscribe(1, { params: { door } }));
+    const others = DOORS.map((door) => client.subscribe(1, { params: { door: `no ${door}` } }, () => {}));
+    const seen = holders.map((holder) => record(holder));
+    const pushAll = async (body: string) => {
+      for (const door of DOORS) void push(publisher, 1, body, { params: { door } });
+      await system.wait(1000);
+    };
+    await system.wait(1000);
+    await pushAll('closed');
+    for (const node of restarts) await restart(node);
+    for (const events of seen) {
+      const lostAt = events.findIndex((event) => event.includes('waiting for the current value'));
+      assert.ok(lostAt > events.indexOf('closed') && !events.slice(lostAt).includes('live'), events.join());
+    }
+    assert.deepEqual(new Set(others.map(({ state }) => state)), new Set(['live']));
+    await pushAll('open');
+    for (const events of seen) assert.deepEqual(events.slice(-2), ['open', 'live']);
+  });
+
+  for (const keep of ['last', 'lastPerKey']) {
+    test(`a provided state (${keep}) is stale through restarts of ${where} until it is sent again`, async () => {
+      const { system, restart } = await start({ ...PROVIDED, keep }, nodes, nodes !== 'abc');
+      let runs = 0;
+      system.provide(['a'], 1, (run) => void (++runs === 1 && run.respond('closed', { key: 'door' })));
+      const events = record(system.client(...readAt).client.subscribe(1));
+      await system.wait(1000);
+      assert.ok(events.includes('closed'));
+      await restart('a');
+      const lostAt = events.length - 1;
+      for (const node of restarts) await restart(node);
+      assert.ok(!events.slice(lostAt).includes('live'), events.join());
+    });
+  }
+}
