@@ -71,3 +71,53 @@ for (const [where, nodes, readAt, restarts] of [
     });
   }
 }
+
+for (const [where, nodes, readAt] of [
+  ['on one dispatcher', 'a', 'a'],
+  ['behind an edge', 'ae', 'e'],
+  ['in a cluster', 'ab', 'b'],
+] as const) {
+  for (const [what, service] of [
+    ['a pushed value', PUSHED],
+    ['a provided value', PROVIDED],
+    ['rows', { ...PROVIDED, keep: 'lastPerKey' }],
+  ] as const) {
+    test(`a reader of ${what} with start live gets the change that it has missed before it is live ${where}`, async () => {
+      const { system, restart } = await start(service, nodes, nodes !== 'ab');
+      const { publisher } = system.publisher('a');
+      const options = { params: { door: 'front' } };
+      let current = 'before';
+      let send = () => void push(publisher, 1, current, options);
+      if (service === PUSHED) send();
+      else {
+        system.provide(['a'], 1, (run) => {
+          send = () => void run.respond(current, { key: 'door' });
+          send();
+        });
+      }
+      const change = (value: string) => {
+        current = value;
+        send();
+        return system.wait(3000);
+      };
+      system.client(readAt).client.subscribe(1, options, () => {});
+      await system.wait(1000);
+      const { client, process } = system.client(readAt);
+      const events = record(client.subscribe(1, { ...options, start: 'live' }));
+      await system.wait(1000);
+      await change('closed');
+      assert.deepEqual(events.splice(0), ['accepted', 'live', 'closed']);
+      system.network.block(process.name, readAt);
+      await change('open');
+      system.network.unblock(process.name, readAt, true);
+      await system.wait(5000);
+      assert.deepEqual(events.slice(events.indexOf('open')), ['open', 'live']);
+      assert.equal(events.indexOf('live'), events.length - 1, events.join());
+      if (service === PUSHED || readAt === 'e') return;
+      events.length = 0;
+      current = 'locked';
+      await restart('a');
+      assert.ok(events.includes('locked') && events.indexOf('locked') < events.lastIndexOf('live'), events.join());
+    });
+  }
+}

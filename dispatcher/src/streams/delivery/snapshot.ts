@@ -38,9 +38,10 @@ export const startOf = (start: payload.Start, { state, removals }: Pick<Start, '
  * the snapshot, so no response is lost or duplicated at the transition.
  * @param isDuplicate Whether the request has been accepted before and needs nothing but another ACCEPTED.
  */
-export function sendSnapshot(member: StreamMember, request: number, start: Start, isDuplicate: boolean): void {
+export function sendSnapshot(member: StreamMember, request: number, asked: Start, isDuplicate: boolean): void {
   const { lane, counter, takesPositions } = member;
   const { stream } = lane;
+  const start = resumesState(member, request, asked) ? { ...asked, from: AFTER } : asked;
   if (counter !== undefined && counter.joinedAt < 0) counter.start(stream.sequence, lane.delaysResponses);
   reviewSkipping(member, isDuplicate || member.requestCount > 1);
   if (!isDuplicate) noteReader(member, start);
@@ -74,6 +75,12 @@ export function sendSnapshot(member: StreamMember, request: number, start: Start
   if (source !== undefined) member.sendSnapshot(snapshotOf(joining, source, base));
   if (isOutdated) stream.completeness!.reviewObstacle();
   else if (isBehind(joining)) announceCaughtUp(member);
+}
+
+/** Whether a LIVE start resumes a value or rows. A gap in place of the newer ones would leave the old ones live (M-117). */
+function resumesState({ lane: { stream }, peer }: StreamMember, request: number, { from, epoch }: Start): boolean {
+  if (from !== LIVE || epoch.length === 0 || peer.calls?.has(request) === true) return false;
+  return retainsState(stream) && !isReadAsCall(stream) && stream.kind.holdsState(stream);
 }
 
 /** Whether the snapshot replaces a state that a client holds. Tables and dispatchers wait for its end themselves. */
