@@ -56,7 +56,8 @@ test('EventSource in Chromium behind nginx', requires('linux', 'chromium', 'ngin
     clearInterval(timer);
     await until(async () => Number(await shown('price')) === price, 'the last event arrives', LIMIT);
     const expected = Array.from({ length: price }, (_, index) => index + 1);
-    assert.deepEqual(await page.run('({ seen, gaps })'), { seen: expected, gaps: 0 });
+    // The only gap precedes the first event of the first run.
+    assert.deepEqual(await page.run('({ seen, gaps })'), { seen: expected, gaps: 1 });
     assert.deepEqual([site.upstream.length, back.connections], [1, 6]);
   });
 

@@ -183,9 +183,9 @@ test('canary: detects a new owner that serves a request before the stream has mo
 /**
  * Isolates two nodes while the third restarts and begins a new history, then reconnects the two nodes one at a time.
  */
-async function startNewHistory(t: TestContext): Promise<void> {
+async function startNewHistory(t: TestContext, keep: string | object = 'last'): Promise<void> {
   keepClients(t);
-  const sim = new ClusterSimulation(1, { keep: 'last' });
+  const sim = new ClusterSimulation(1, { keep });
   const { world, log } = sim;
   const steps = [
     () => {},
@@ -210,10 +210,12 @@ async function startNewHistory(t: TestContext): Promise<void> {
   );
 }
 
-test(
-  'sequence numbers stay consistent when the cluster begins a new history while nodes are isolated',
-  startNewHistory,
-);
+const RING = { ring: 1000 };
+
+for (const [what, keep] of Object.entries({ 'a value': 'last', events: RING })) {
+  test(`the sequence numbers of ${what} stay consistent when the cluster begins a new history while nodes are isolated`, (t) =>
+    startNewHistory(t, keep));
+}
 
 test('canary: detects a node that keeps the streams of an outdated history', async (t) => {
   t.after(patch(ClusterHistory, 'endOutdated', ignore));
@@ -222,5 +224,5 @@ test('canary: detects a node that keeps the streams of an outdated history', asy
 
 test('canary: detects an owner that serves a node with a different history', async (t) => {
   t.after(patch(ClusterHistory, 'isEpochOf', () => true));
-  await assert.rejects(startNewHistory(t), /order|sequences/);
+  await assert.rejects(startNewHistory(t, RING), /order|sequences/);
 });
