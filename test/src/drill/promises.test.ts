@@ -112,6 +112,14 @@ test('a new series of events needs a gap, and that of a value a gap or a status'
   assert.equal(kinds(review, value, message(1, 7), stale, restarted), '');
 });
 
+test('only a status after its last value lets the reader of a value skip without a gap', () => {
+  const reader: Step[] = [[0, 'opened', { isValue: true }], message(1, 1)];
+  const resumed: Step = [3, 'status', { state: 'live' }];
+  const buffered: Step = [4, 'received', { series: '', n: 2, time: 2000 }];
+  assert.equal(kinds(review, ...reader, resumed, buffered, message(5, 5)), '');
+  assert.equal(kinds(review, ...reader, resumed, message(4, 2), message(5, 5)), 'skipped');
+});
+
 test('a value that becomes live again must arrive sooner than a run can start', () => {
   const away: Step[] = [[0, 'opened', { confirmedMs: 2000 }], message(1, 1), [2, 'status', { state: 'stale' }]];
   const live: Step = [3, 'status', { state: 'live' }];

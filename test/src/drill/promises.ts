@@ -75,20 +75,22 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
   const newest = new Map<string, number>();
   // A reader may join anywhere.
   let isExcused = true;
-  let gapAt = -Infinity;
+  let [gapAt, statusAt] = [-Infinity, -Infinity];
   let notifiedAt = reader.at;
   let previous: EntryOf<'received'> | undefined;
   for (const entry of ledger.history(reader)) {
     if (entry.type === 'gap') [isExcused, gapAt] = [true, entry.at];
     const isNotice = entry.type === 'gap' || (reader.isValue && entry.type === 'status' && entry.state !== 'live');
     if (isNotice) notifiedAt = entry.at;
-    if (entry.type === 'status' && reader.isValue) isExcused = true;
+    if (entry.type === 'status') statusAt = entry.at;
     if (entry.type !== 'received') continue;
     const before = newest.get(entry.series) ?? 0;
     if (entry.n <= before) continue;
     // The gap for a hole within a snapshot precedes the whole snapshot.
     const isReplayed = reader.spansRuns && entry.time <= gapAt;
-    if (entry.n !== before + 1 && !isExcused && !isReplayed) {
+    // A value resumes with the newest one. The status of that interruption can overtake a slow reader's backlog.
+    const isResumed = reader.isValue && statusAt >= (previous?.time ?? 0);
+    if (entry.n !== before + 1 && !isExcused && !isReplayed && !isResumed) {
       yield violation('skipped', entry, `received ${entry.n} after ${before} without a gap`);
     } else if (before > 0 && entry.n !== before + 1 && gapAt < entry.time - (reader.tickMs ?? Infinity)) {
       yield violation('skipped', entry, `received ${entry.n} after ${before}, and its last gap before ${entry.n - 1}`);
