@@ -24,6 +24,7 @@ const components = {
       ]),
     ),
     lastEventId: header('Last-Event-ID', 'ID of the event after which to resume.'),
+    executionKey: header('Idempotency-Key', 'Key with which a retry joins the run of a call. A command requires it.'),
     idempotencyKey: header(
       'Idempotency-Key',
       'Message ID. A repeated request is stored once, and other content gets 422.',
@@ -93,7 +94,12 @@ function servicePaths(segment: string, suffix: string, schemas: Schemas, given: 
     [`/services/${segment}/value`, { get: operation('value', 'Returns the current value.', queryParams(params)) }],
     [
       `/services/${segment}/request`,
-      { post: { ...operation('request', 'Returns the final response.', []), requestBody: paramsBody(params) } },
+      {
+        post: {
+          ...operation('request', 'Returns the final response.', [reference('executionKey')]),
+          requestBody: paramsBody(params),
+        },
+      },
     ],
   ];
 }
@@ -105,8 +111,9 @@ function commandPaths(segment: string, suffix: string, schemas: Schemas): [strin
   const key = {
     ...header(
       'Idempotency-Key',
-      "Key of the command. For five minutes, the same user's repeated key gets the first outcome.",
+      "Key of the command, such as a UUID. For five minutes, the same user's repeated key gets the first outcome.",
     ),
+    required: true,
     schema: { type: 'string', minLength: 1, maxLength: payload.MAX_EXECUTION },
   };
   const post = {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider, type ProvidedCall, response } from '@trunkline/publisher';
 import { command, connect, isOutcomeUnknown, TrunklineError } from '@trunkline/subscriber';
@@ -44,7 +45,7 @@ async function open(t: TestContext, more: object = {}) {
   const post = async (params: unknown, headers: object = {}, path = 'place/request') => {
     const reply = await fetch(`${daemon.url}/services/${path}`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json', ...headers },
+      headers: { 'content-type': 'application/json', 'idempotency-key': randomUUID(), ...headers },
       body: JSON.stringify(params),
     });
     const body = JSON.parse(await reply.text());
@@ -91,6 +92,18 @@ test('over HTTP, only a command that has not started gets a status that invites 
   assert.equal(await post('hang', {}, 'place/request?timeout=50ms'), '502 OUTCOME_UNKNOWN');
   await until(() => runs.length === 7, 'the handler hangs');
   assert.equal(await post({}, {}, 'place/request?timeout=50ms'), '429 LIMIT_EXCEEDED retryable');
+});
+
+test('an HTTP command without a key does not start, and the error shows the header', async (t) => {
+  const { daemon, runs } = await open(t);
+  for (const key of [{}, { 'idempotency-key': '' }, { 'idempotency-key': '""' }]) {
+    const headers = { 'content-type': 'application/json', ...key };
+    const reply = await fetch(`${daemon.url}/services/place/request`, { method: 'POST', headers, body: '{}' });
+    const { error } = JSON.parse(await reply.text());
+    assert.deepEqual([reply.status, error.code, error.retryable], [400, 'REQUEST_INVALID', false]);
+    assert.match(error.message, /send the header "Idempotency-Key: UUID"/);
+  }
+  assert.equal(runs.length, 0);
 });
 
 test('a stopping dispatcher returns no retryable error for a repeated POST', async (t) => {
@@ -153,5 +166,6 @@ test('the metrics count each command once by its outcome, and OpenAPI lists only
     Object.keys(paths).filter((path) => path.includes('place')),
     ['/services/place/request'],
   );
-  assert.equal(paths['/services/place/request'].post.parameters[0].name, 'Idempotency-Key');
+  const [{ name, required }] = paths['/services/place/request'].post.parameters;
+  assert.deepEqual([name, required], ['Idempotency-Key', true]);
 });

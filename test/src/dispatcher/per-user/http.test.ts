@@ -25,7 +25,8 @@ test('one URL gives each user their own value, cached answer and outcome', async
   assert.deepEqual([provider.subscriptionsOf(1), runs], [USERS.length, 2 * USERS.length]);
   for (const [path = '', body] of routes) {
     const forged = `/services/${path}${path.includes('?') ? '&' : '?'}params.user=ada`;
-    const reply = body ? shop.fetch(BOB, `/services/${path}`, '{"user":"ada"}') : shop.fetch(BOB, forged, body);
+    const key = { 'idempotency-key': 'forged' };
+    const reply = body ? shop.fetch(BOB, `/services/${path}`, '{"user":"ada"}', key) : shop.fetch(BOB, forged, body);
     assert.equal(await reply, '403 FORBIDDEN', path);
     for (const token of ['', jwtOf('token:backend')])
       assert.equal(await shop.fetch(token, `/services/${path}`, body), '403 FORBIDDEN', path);

@@ -22,10 +22,11 @@ const tls = { secureContext: createSecureContext() };
 /** The health of each dispatcher, from 0 (ready and in the cluster) to 2 (down). */
 const health = new Map<string, number>();
 
-async function send(app: App, host: string, path: string, timeout: number, body?: unknown) {
+async function send(app: App, host: string, path: string, timeout: number, body?: unknown, key?: string) {
   const headers = {
     authorization: `Bearer ${app.token()}`,
     ...(path.includes('/stream') ? { accept: 'text/event-stream' } : { 'content-type': 'application/json' }),
+    ...(key && { 'idempotency-key': key }),
   };
   const options = { host, headers, timeout, method: body === undefined ? 'GET' : 'POST' };
   const call = app.settings.balancer
@@ -54,6 +55,8 @@ interface CallOptions {
   readonly hosts?: readonly string[];
   /** The silence after which the client closes the connection. By default, it outlasts the `timeout` of the URL. */
   readonly patienceMs?: number;
+  /** Returns the `Idempotency-Key` of an attempt. */
+  key?(): string;
   /** Runs after each attempt that has failed. */
   onFailure?(): void;
   /** Whether to try the next dispatcher after a failure. Default: after a failed connection or status 503. */
@@ -62,12 +65,12 @@ interface CallOptions {
 
 /** Makes a call, and tries each further dispatcher at most once. */
 export async function call(app: App, path: string, body?: unknown, options: CallOptions = {}) {
-  const { hosts, patienceMs = limitOf(path), onFailure, mayRetry } = options;
+  const { hosts, patienceMs = limitOf(path), onFailure, mayRetry, key } = options;
   const failures: string[] = [];
   for (const host of balance(app, path, hosts)) {
     let isUnavailable = true;
     try {
-      const response = await send(app, host, path, patienceMs, body);
+      const response = await send(app, host, path, patienceMs, body, key?.());
       const answer = await text(response);
       if (response.statusCode! < 300) return { headers: response.headers, body: JSON.parse(answer) as unknown };
       failures.push(`${host} ${response.statusCode} ${answer.trim().replaceAll('\n', ' ')}`);

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TrunklineError } from '@trunkline/subscriber';
 import type { App, Workload } from '../app/app.js';
@@ -46,7 +47,7 @@ function sendWithHttp(app: App): void {
       order.id = newId();
       return true;
     };
-    const options = { hosts: app.settings.commandsTo, mayRetry };
+    const options = { hosts: app.settings.commandsTo, mayRetry, key: randomUUID };
     const { body } = await call(app, '/services/orders/request?timeout=20s', order, options);
     assert.deepEqual(body, { id: order.id });
   });
