@@ -29,7 +29,7 @@ test('one URL gives each user their own value, cached answer and outcome', async
     const reply = body ? shop.fetch(BOB, `/services/${path}`, '{"user":"ada"}', key) : shop.fetch(BOB, forged, body);
     assert.equal(await reply, '403 FORBIDDEN', path);
     for (const token of ['', jwtOf('token:backend')])
-      assert.equal(await shop.fetch(token, `/services/${path}`, body), '403 FORBIDDEN', path);
+      assert.equal(await shop.fetch(token, `/services/${path}`, body, key), '403 FORBIDDEN', path);
   }
 });
 
