@@ -13,7 +13,14 @@ function setUp(changed: Partial<Settings> = {}) {
     100,
     (guarantee) => violations.push(guarantee),
   );
-  const rest = { keepsRows: false, overflowsOnFailover: false, userRole: NO_FILTER, relayRole: NO_FILTER };
+  const rest = {
+    events: [],
+    failsOver: false,
+    keepsRows: false,
+    overflowsOnFailover: false,
+    userRole: NO_FILTER,
+    relayRole: NO_FILTER,
+  };
   model.configure(0, { keep: 'lastPerKey', evicts: false, staleAfter: Infinity, caches: true, ...rest, ...changed });
   const reader = { name: 'user', tier: 0, tokens: [{ ...NO_CLAIMS, until: Infinity }], isSlow: false };
   const open = (kind: Kind, terms: Partial<Terms> = {}) => model.open(reader, { ...plainTerms(kind, 's'), ...terms });
@@ -120,4 +127,27 @@ test('the rows of a standby excuse only an overflow of a small outbox, while the
     { at: 111 },
   ];
   assert.deepEqual(others.filter(isPermitted), []);
+});
+
+test('only a slow reader of events with the policy latest may lose one to it', () => {
+  const isPermitted = ({ events = ['table'] as Kind[], isSlow = true, overflow = 'latest', reason = 'overflow' }) => {
+    const { model, violations, reader, open } = setUp({ events });
+    reader.isSlow = isSlow;
+    model.gap(open('table', { overflow }), reason);
+    return violations.length === 0;
+  };
+  assert.ok(isPermitted({}));
+  const others = [{ events: [] }, { isSlow: false }, { overflow: 'dropOldest' }, { reason: 'history' }];
+  assert.deepEqual(others.filter(isPermitted), []);
+});
+
+test('the run of a standby excuses a gap only in events, and only after an outage', () => {
+  const isPermitted = ({ events = ['table'] as Kind[], failsOver = true, hasHadOutage = true }) => {
+    const { model, violations, open } = setUp({ keep: 'none', events, failsOver });
+    model.hasHadOutage = hasHadOutage;
+    model.gap(open('table'), 'history');
+    return violations.length === 0;
+  };
+  assert.ok(isPermitted({}));
+  assert.deepEqual([{ events: [] }, { failsOver: false }, { hasHadOutage: false }].filter(isPermitted), []);
 });

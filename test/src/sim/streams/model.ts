@@ -45,6 +45,8 @@ export const ROLE_FILTERS: readonly Filter[] = [
 export interface Settings {
   /** The `keep` mode of the table service. */
   readonly keep: 'none' | 'last' | 'lastPerKey' | 'ring';
+  /** The services that retain no state and cache no answer, and so serve events. */
+  readonly events: readonly Kind[];
   /** Whether the limits of the table service are too small for all keys. */
   readonly evicts: boolean;
   /** In milliseconds, or Infinity. */
@@ -53,6 +55,8 @@ export interface Settings {
   readonly caches: boolean;
   /** Whether the answer service retains the last response per key, which makes an answer a table too. */
   readonly keepsRows: boolean;
+  /** Whether an outage moves the table service's streams to another provider. */
+  readonly failsOver: boolean;
   /** Whether the outbox can be too small for the rows that a standby sends after a move by `failoverAfter`. */
   readonly overflowsOnFailover: boolean;
   readonly userRole: Filter;
@@ -95,6 +99,8 @@ export interface Terms {
   readonly delivery: 'broadcast' | 'latest' | 'group' | 'request';
   readonly start: 'kept' | 'live';
   readonly removals: boolean;
+  /** The overflow policy, which is the service's default unless the subscriber has chosen one. */
+  readonly overflow?: string;
 }
 
 /** One subscription or call, with everything that it has received. */
@@ -252,7 +258,8 @@ export class Model {
     const isNewEpoch = reason === 'history lost';
     const isExpected =
       view.kind === 'table' ? this.mayLackKeys(view) || this.mayOverflow(view, reason) : this.mayJoinMidway(view, true);
-    const isExplained = causes.length > 0 || isExpected || this.mayFollowOutage(view, reason);
+    const losesEvents = this.mayFollowOutage(view, reason) || this.mayReplaceEvents(view, reason);
+    const isExplained = causes.length > 0 || isExpected || losesEvents;
     if (!isExplained) this.fail(guaranteeOf(view), `${view.name} received a gap without a cause`);
     this.count(`gaps in ${view.kind}s`);
     view.hasGap = true;
@@ -396,12 +403,20 @@ export class Model {
     return caches && view.delivery === 'broadcast';
   }
 
-  /** Whether the view reads events, and the gap can be that of an outage, or of a snapshot that spans one. */
+  /** Whether the view reads events, and the gap can be that of an outage, of a standby's run, or of a snapshot that spans one. */
   private mayFollowOutage(view: View, reason: string): boolean {
     if (!this.hasHadOutage || view.kind !== 'table') return false;
-    const servesEvents = this.tiers[0]!.some(({ keep }) => keep === 'none' || keep === 'ring');
-    const retains = this.path(view).some((tier) => tier.some(({ keep }) => keep !== 'none'));
-    return servesEvents && (reason === 'source' || retains);
+    const servesEvents = this.tiers[0]!.some(({ events }) => events.includes('table'));
+    const periods = this.path(view).flat();
+    const retains = periods.some(({ keep }) => keep !== 'none');
+    const hasMoved = reason === 'history' && periods.some(({ failsOver }) => failsOver);
+    return servesEvents && (reason === 'source' || retains || hasMoved);
+  }
+
+  /** Whether the overflow policy `latest` can have replaced an event for a slow reader. */
+  private mayReplaceEvents({ kind, reader, overflow }: View, reason: string): boolean {
+    if (reason !== 'overflow' || overflow !== 'latest' || !reader.isSlow) return false;
+    return this.tiers[0]!.some(({ events }) => events.includes(kind));
   }
 
   /** Whether a snapshot can be incomplete although nothing is wrong at present. */

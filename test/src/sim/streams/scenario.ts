@@ -1,7 +1,7 @@
 import type { Dice } from '../../support/simulated-runtime.js';
 import { TOPOLOGIES } from '../tiers.js';
 import { drawMarket, FAULTS, type MarketScenario } from './market/scenario.js';
-import { type Claims, FILTERS, type Filter, NO_FILTER, ROLE_FILTERS, type Settings } from './model.js';
+import { type Claims, FILTERS, type Filter, type Kind, NO_FILTER, ROLE_FILTERS, type Settings } from './model.js';
 import { CODES, DESKS, KEYS } from './stage.js';
 
 /** The events that a run may contain in addition to changes, joins and calls. */
@@ -189,11 +189,16 @@ export function settingsOf(options: Options): Settings {
   const { keep, size, maxKept, staleAfter, cache, userRole, relayRole } = options;
   const keepsRows = options.answerKeep === 'lastPerKey';
   const evicts = keep === 'lastPerKey' && (size < KEYS.length || maxKept < LARGE);
-  const overflowsOnFailover = options.failoverAfter !== undefined && options.outbox < LARGE;
+  const failsOver = options.failoverAfter !== undefined;
+  const isState = (mode: unknown) => mode === 'last' || mode === 'lastPerKey';
+  const events: Kind[] = isState(keep) ? [] : ['table'];
+  if (!isState(options.answerKeep) && cache === 0) events.push('answer');
   return {
     keep,
+    events,
     evicts,
-    overflowsOnFailover,
+    failsOver,
+    overflowsOnFailover: failsOver && options.outbox < LARGE,
     staleAfter: staleAfter || Infinity,
     caches: cache > 0,
     keepsRows,
