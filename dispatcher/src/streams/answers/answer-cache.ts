@@ -152,7 +152,7 @@ export function replayAnswer(stream: Stream, log: AnswerLog, ending: Ending, has
   if (stream.status === 'pending') stream.generation = stream.core.nextGeneration();
   // The responses look live, but make up a state only once all of them have arrived.
   stream.ensureCompleteness();
-  if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResponse();
+  if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResult();
   updateStatus(stream, CACHED);
   if (hasGap) announceGap(stream, { ...NOWHERE, reason: 'history' });
   for (const lane of stream.allLanes()) {

@@ -1,6 +1,7 @@
 import { OFFSET, readU32, readU53 } from '@trunkline/proto/internal';
 import type { AnswerHolder, ReadCache } from '../../memory/read-cache.js';
 import { MAX_SKIPPED, type ResponseReader, type ResponseSource } from '../retained/response-source.js';
+import { findResult } from './results.js';
 
 /** Estimated memory overhead of an answer and of each batch of responses in it, in bytes. */
 const ANSWER_OVERHEAD = 300;
@@ -95,6 +96,15 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
     let at = 0;
     while (at + readU32(run, at) < run.length) at += readU32(run, at);
     return run.subarray(at);
+  }
+
+  /** Like `lastResponse`, but skips the tombstones that a dispatcher has added for the keys of an earlier run. */
+  lastResult(): Uint8Array | undefined {
+    for (let index = this.runs.length - 1; index >= 0; index--) {
+      const result = findResult(this.runs[index]!, 0, this.runs[index]!.length);
+      if (result !== undefined) return result;
+    }
+    return undefined;
   }
 
   read(after: number): ResponseReader {

@@ -26,7 +26,6 @@ export function lastResult(buffer: Uint8Array, start: number, end: number): Uint
 /** Whether the lane's filter withholds the last response of its stream. */
 export function hidesResult({ stream, options: { filter } }: Lane): boolean {
   if (filter === undefined) return false;
-  const result =
-    stream.specialLanes!.result ?? (stream.answerLog?.isWhole ? stream.answerLog.lastResponse() : undefined);
-  return result !== undefined && mayBeResult(result, 0) && !passes(filter, result);
+  const result = stream.specialLanes!.result ?? (stream.answerLog?.isWhole ? stream.answerLog.lastResult() : undefined);
+  return result !== undefined && !passes(filter, result);
 }
