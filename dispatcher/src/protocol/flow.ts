@@ -8,6 +8,7 @@ import { inheritSkipping, reviewSkipping } from '../streams/delivery/skipping.js
 import { epochFor } from '../streams/delivery/snapshot.js';
 import { StreamSnapshot } from '../streams/delivery/stream-snapshot.js';
 import { memberClass } from '../streams/delivery/tracked-lane.js';
+import { inheritWait } from '../streams/status/state-wait.js';
 import { acceptedStatus } from '../streams/status/stream-status.js';
 
 /** Handles FLOW, with which a client throttles one request whose handlers are slow (PROTOCOL.md §20). */
@@ -40,6 +41,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   counter?.start(stream.sequence, lane.delaysResponses);
   if (counter !== undefined) counter.rowsSince = member.counter?.rowsSince ?? 0;
   inheritSkipping(dedicated, member, request);
+  inheritWait(dedicated, member);
   member.removeRequest(request);
   stream.join(dedicated);
   peer.requests.set(request, dedicated);

@@ -81,6 +81,12 @@ export function outdateValue(stream: Stream): void {
   updateStatus(stream, STATE_CHANGED);
 }
 
+/** Keeps a request waiting that is moved to a subscription of its own. */
+export function inheritWait(member: StreamMember, from: StreamMember): void {
+  const wait = member.lane.stream.completeness?.wait;
+  if (wait?.has(from)) wait.add(member);
+}
+
 /** Whether a subscriber continues an earlier subscription. Another cluster node waits for the state itself. */
 export function isReturning({ member, start, resumption }: Joining): boolean {
   if (start.epoch.length === 0 || resumption.kind === 'duplicate') return false;
