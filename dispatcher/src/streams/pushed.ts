@@ -46,6 +46,7 @@ export function beginPush(stream: Stream): void {
   stream.generation = stream.core.nextGeneration();
   stream.service.unserved.delete(stream);
   stream.source?.cancelRetry();
+  stream.history?.abandonResync();
   stream.completeness?.settle();
   watchSource(stream);
   updateStatus(stream, BOUNDARY);

@@ -61,3 +61,20 @@ test('the ring keeps the events of the old owner if the nodes follow the new one
   for (const node of NODES.filter((each) => each !== owner))
     assert.deepEqual(await snapshotAt(node), ['gap 0 history', '1', '2', '3', '4']);
 });
+
+test('a reload that turns events into a table ends their gaps at a node that does not own the stream', async () => {
+  const system = new ScriptedCluster([{ code: 1 }]);
+  for (const node of 'ab') await system.start(node);
+  await system.wait(SETTLED);
+  system.provide(['a'], 1, (run) => {
+    for (const key of 'xyy') run.respond(key, { key });
+  });
+  const { client } = system.client('b');
+  record(client.subscribe(1));
+  await system.wait(1000);
+  for (const node of 'ba') system.reload(node, [{ code: 1, keep: 'lastPerKey' }]);
+  await system.wait(5000);
+  const events = record(system.client('b').client.subscribe(1));
+  await system.wait(1000);
+  assert.deepEqual(events, ['accepted', 'live', 'x', 'y']);
+});

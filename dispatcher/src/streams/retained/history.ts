@@ -152,6 +152,14 @@ export abstract class History implements ResponseSource {
     this.incompleteAt = Math.max(1, this.incompleteAt, sequence);
   }
 
+  /**
+   * Called when no other dispatcher serves the stream, so that no snapshot will come. A provider sends all rows again,
+   * but it may only confirm a last value, which therefore stays outdated until the next response.
+   */
+  abandonResync(): void {
+    if (this.keep.mode === 'lastPerKey') this.needsResync = false;
+  }
+
   /** Records that the provider has sent its whole state after a sequence number. Later losses still count. */
   markComplete(after: number): void {
     if (this.incompleteAt <= after) this.incompleteAt = 0;

@@ -1,4 +1,5 @@
 import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
+import type { Upstream } from '../../providers/upstream.js';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
 import { reportUnknownGap } from '../status/continuity.js';
 import type { Stream } from '../stream.js';
@@ -8,6 +9,9 @@ import { tombstone } from './tombstones.js';
 const MAX_BATCH = 1000;
 /** A handler may send further keys after its marker, so outdated keys stay until none has come for this long, in ms. */
 export const SETTLED_AFTER = 200;
+
+/** For each provider of a merged stream, the stream's last loss at the time of its marker. */
+const markedAfter = new WeakMap<Upstream, number>();
 
 /**
  * Deletes the retained keys that a restarted provider did not send again (PROTOCOL.md §18.5). The deletion waits until
@@ -55,11 +59,23 @@ export class OutdatedKeys implements TimerOwner {
  * deleted, unless several providers serve the stream at once.
  * @param delay Time to wait for further keys, in ms.
  */
-export function initialStateLoaded(stream: Stream, delay = 0): void {
-  if (stream.service.sendHandler.joins && stream.upstreams.length > 1) return;
+export function initialStateLoaded(stream: Stream, upstream: Upstream, delay = 0): void {
+  if (stream.service.sendHandler.joins && markMerged(stream, upstream)) return;
   const keys = outdatedKeys(stream);
   if (keys.length === 0 || delay === 0) deleteOutdated(stream, keys);
   else stream.ensureCompleteness().ensureOutdatedKeys().wait(keys.length, delay);
+}
+
+/**
+ * Notes the marker of one provider of a merged stream, and returns whether it has others. Without a table here, a relay's
+ * table is completed only by a marker, which is true once every provider has sent one since the last loss.
+ */
+function markMerged(stream: Stream, upstream: Upstream): boolean {
+  const { upstreams, continuity } = stream;
+  markedAfter.set(upstream, continuity.lostUpTo);
+  if (upstreams.length <= 1) return false;
+  if (!stream.isTable && upstreams.every((each) => markedAfter.get(each) === continuity.lostUpTo)) passMarker(stream);
+  return true;
 }
 
 /** Like `initialStateLoaded`, but without the wait, because the stream is about to end. */
@@ -87,6 +103,10 @@ function deleteOutdated(stream: Stream, keys: readonly string[]): void {
     // theirs, because some of them may be current.
     if (stream.isTable && !history!.isIncomplete) cluster?.keysForgotten(history!.restartedAt);
   }
+  passMarker(stream);
+}
+
+function passMarker(stream: Stream): void {
   if (lacksRemovals(stream)) return;
   for (const relay of relaysOf(stream))
     sendToRelay(relay, { type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });

@@ -84,4 +84,12 @@ for (const seed of [300_385, 300_413, 300_538, 300_826, 301_432]) {
 
 test('a node still measures its link after the owner has sent a MARK (seed 1759)', () => assertAgreement(1, {}, 1759));
 
+for (const [seed, what] of [
+  [593, 'a cached answer that ends with the tombstone of an earlier run still reports its hidden result'],
+  [723, 'a slow request that waits for the rows becomes live after it has left a shared subscription'],
+  [200_021, 'a node that was about to fetch the snapshot again completes its table as the new owner'],
+] as const) {
+  test(`${what} (seed ${seed})`, () => assertAgreement(1, {}, seed));
+}
+
 test('an edge trusts the second node of a silent stream once (seed 301116)', () => assertAgreement(1, {}, 301_116));
