@@ -13,6 +13,8 @@ interface ProviderOffers {
   readonly codes: Set<number>;
   /** Offered ranges, keyed by the string `from-to`. */
   readonly ranges: Map<string, OfferedRange>;
+  /** The codes and ranges whose handlers answer calls, with the same keys. */
+  readonly calls: Set<string>;
 }
 
 /** Index of the service codes that each dynamic provider has offered, in the order of the offers. */
@@ -34,8 +36,13 @@ export class Offers {
   private lastFound: readonly Provider[] = [];
 
   /** Adds a provider's offers. Returns false and adds nothing if the provider would exceed the offer limits. */
-  add(provider: Provider, codes: readonly number[], ranges: readonly OfferedRange[]): boolean {
-    const offered = this.providers.get(provider) ?? { codes: new Set(), ranges: new Map() };
+  add(
+    provider: Provider,
+    codes: readonly number[],
+    ranges: readonly OfferedRange[],
+    calls: readonly OfferedRange[] = [],
+  ): boolean {
+    const offered = this.providers.get(provider) ?? { codes: new Set(), ranges: new Map(), calls: new Set() };
     const more = new Set(codes.filter((code) => !offered.codes.has(code)));
     const wider = new Map(ranges.map((range) => [nameOf(range), range]));
     for (const name of offered.ranges.keys()) wider.delete(name);
@@ -51,6 +58,10 @@ export class Offers {
     }
     for (const [name, range] of wider) offered.ranges.set(name, range);
     if (offered.ranges.size > 0) this.wide.add(provider);
+    for (const call of calls) {
+      const name = nameOf(call);
+      if (offered.ranges.has(name) || (call.from === call.to && offered.codes.has(call.from))) offered.calls.add(name);
+    }
     return true;
   }
 
@@ -60,6 +71,8 @@ export class Offers {
     this.changed();
     for (const code of codes) if (offered.codes.delete(code)) this.removeCode(provider, code);
     for (const range of ranges) offered.ranges.delete(nameOf(range));
+    if (offered.calls.size > 0)
+      for (const range of [...ranges, ...codes.map(rangeOf)]) offered.calls.delete(nameOf(range));
     if (offered.ranges.size === 0) this.wide.delete(provider);
   }
 
@@ -170,6 +183,17 @@ export class Offers {
     return this.codes.get(code)?.has(provider) === true || this.spans(provider, code);
   }
 
+  /** Whether the narrowest of a provider's entries that contain a code answers calls. */
+  isCall(provider: Provider, code: number): boolean {
+    const offered = this.providers.get(provider);
+    if (offered === undefined || offered.calls.size === 0) return false;
+    if (offered.codes.has(code)) return offered.calls.has(nameOf(rangeOf(code)));
+    const [narrowest] = [...offered.ranges.values()]
+      .filter(({ from, to }) => code >= from && code <= to)
+      .sort((a, b) => a.to - a.from - (b.to - b.from));
+    return narrowest !== undefined && offered.calls.has(nameOf(narrowest));
+  }
+
   private spans(provider: Provider, code: number): boolean {
     if (!this.wide.has(provider)) return false;
     for (const { from, to } of this.providers.get(provider)!.ranges.values()) {
@@ -178,6 +202,8 @@ export class Offers {
     return false;
   }
 }
+
+const rangeOf = (code: number): OfferedRange => ({ from: code, to: code });
 
 function nameOf({ from, to }: OfferedRange): string {
   return `${from}-${to}`;

@@ -61,7 +61,7 @@ export const declaresRuns = ({ kind }: ServiceDefinition): boolean => kind === '
 export const declaresEvents = ({ serves }: ServiceDefinition): boolean => serves === 'events';
 
 /** Whether the service neither declares what it serves nor retains a state. */
-export const isUndeclared = (definition: ServiceDefinition): boolean =>
+const isUndeclared = (definition: ServiceDefinition): boolean =>
   definition.kind === 'plain' || (definition.kind === 'events' && !declaresEvents(definition));
 
 /** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */

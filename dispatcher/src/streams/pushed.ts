@@ -40,8 +40,6 @@ export function beginPush(stream: Stream): void {
     endPush(stream);
     return;
   }
-  // The stream may have been called before a reload.
-  stream.state.parallel?.remove(stream);
   stream.stateAs(PushState).isPushed = true;
   stream.generation = stream.core.nextGeneration();
   stream.service.unserved.delete(stream);

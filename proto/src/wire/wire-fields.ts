@@ -220,6 +220,12 @@ export class FieldWriter {
     return this;
   }
 
+  /** Like `block`, for a field from 16 to 31, whose tag has a second byte. */
+  highBlock(tag: number, value: Uint8Array): this {
+    if (value.length > 0 && this.fits(1)) this.bytes[this.at++] = tag;
+    return this.block(1, value);
+  }
+
   /** Writes an ASCII string field, or a binary string if `wide` is true. An empty string is omitted. */
   text(tag: number, value: string, wide = false): this {
     const { length } = value;

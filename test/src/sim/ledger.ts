@@ -2,8 +2,6 @@ import type { Keep } from '@trunkline/dispatcher/internal';
 import { type Clock, DataMessage, readU32 } from '@trunkline/proto/internal';
 import type { Ending } from '../../../dispatcher/dist/providers/upstream.js';
 import { Stream } from '../../../dispatcher/dist/streams/stream.js';
-import { ParallelCalls } from '../../../dispatcher/dist/streams/undeclared/parallel-calls.js';
-import { patch } from './patch.js';
 import type { Body } from './scenario.js';
 
 /** One response with the sequence number that the dispatcher assigned. */
@@ -12,8 +10,6 @@ export interface Entry {
   readonly generation: number;
   readonly key: string;
   readonly body: Body;
-  /** The entry of the parallel call that received this response from the provider. */
-  readonly original?: Entry;
 }
 
 /** The body of an entry whose sequence number a gap has taken. No subscriber is owed it. */
@@ -30,8 +26,6 @@ export class StreamLedger {
   readonly keeps: { readonly from: number; readonly keep: Keep }[];
   /** True once the stream has ended for all subscribers. */
   ended = false;
-  /** The parallel call whose answer ended this stream (PROTOCOL.md §32). */
-  answeredBy: StreamLedger | undefined = undefined;
   private kept: unknown;
 
   /** Number of times that a subscriber has joined. */
@@ -48,14 +42,6 @@ export class StreamLedger {
 
   get sequence(): number {
     return this.entries.length;
-  }
-
-  /** Records the responses that the stream has taken over from a parallel call, under its own numbers. */
-  adopt(call: StreamLedger): void {
-    const { sequence, generation } = this.stream;
-    this.answeredBy = call;
-    for (const entry of call.entries.slice(call.sequence - (sequence - this.sequence)))
-      this.entries.push({ ...entry, sequence: this.sequence + 1, generation, original: entry });
   }
 
   /** Records the sequence numbers up to `last` that the gaps of new runs have taken. */
@@ -158,13 +144,6 @@ export class Ledgers {
     const originalEnd = Stream.prototype.end;
     const originalJoin = Stream.prototype.join;
     const ledgers = this;
-    let completing: StreamLedger | undefined;
-    const restoreComplete = patch(ParallelCalls, 'complete', (_self, complete, args) => {
-      const outer = completing;
-      completing ??= this.of(args[0] as Stream);
-      complete(...args);
-      completing = outer;
-    });
     Stream.prototype.receive = function (this: Stream, buffer, start, end, count) {
       // Create the ledger before the stream's sequence number advances.
       ledgers.of(this).skipTo(this.sequence);
@@ -176,7 +155,6 @@ export class Ledgers {
     Stream.prototype.end = function (this: Stream, ending) {
       const ledger = ledgers.of(this);
       ledger.ended = true;
-      if (completing !== undefined) ledger.adopt(completing);
       ledgers.onEnd(ledger, ending);
       originalEnd.call(this, ending);
     };
@@ -185,7 +163,6 @@ export class Ledgers {
       originalJoin.call(this, member);
     };
     return () => {
-      restoreComplete();
       Stream.prototype.join = originalJoin;
       Stream.prototype.receive = original;
       Stream.prototype.end = originalEnd;

@@ -5,7 +5,7 @@ import type { KnownNodes } from '../membership/known-nodes.js';
 import type { NodeLinks } from './node-links.js';
 
 /**
- * Lets the new owner of a declared call join the run that a previous owner is completing (PROTOCOL.md §42). A retry that
+ * Lets the new owner of a declared call join the run that a previous owner is completing (PROTOCOL.md §42). A keyed retry that
  * only waited for the end of that run would start another.
  */
 export class EarlierRuns {
@@ -19,7 +19,8 @@ export class EarlierRuns {
 
   /** Returns the link to a node that may be running the stream's call. */
   find(stream: Stream): Provider | undefined {
-    if (!servesCalls(stream)) return undefined;
+    // A request for the next run must wait for the release instead.
+    if (!servesCalls(stream) || stream.run !== undefined) return undefined;
     return this.nodes
       .finishing(stream.code, stream.params)
       .map((node) => this.links.get(node)?.provider)

@@ -7,11 +7,14 @@ import type { SharedSource } from './kinds.js';
 import type { Outlet } from './outlet.js';
 import type { Leave } from './source.js';
 
+export const isOnce = (service: SourceServiceDefinition): boolean => 'once' in service && service.once === true;
+
 /** Whether streams can move to a new definition. Otherwise the dispatcher must request them again. */
 export function canMove(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
   // The dispatcher discards what it has retained when these options change.
   if (previous.kind !== next.kind || !isDeepStrictEqual(previous.retention, next.retention)) return false;
-  if (previous.perUser !== next.perUser) return false;
+  // The offer states whether the service answers calls.
+  if (previous.perUser !== next.perUser || isOnce(previous) !== isOnce(next)) return false;
   // The outlet does not know which values a command's plain lines have left behind.
   return [previous, next].every((each) => each.kind !== 'command' || each.every !== undefined || selectsItems(each));
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Provided, Provider, Subscription } from '@trunkline/publisher';
-import { askForDeclaration, declarationOf } from '@trunkline/publisher/internal';
+import { askForDeclaration, declarationOf, markAsCall } from '@trunkline/publisher/internal';
 import { changesValues } from '../changed-values.js';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import { createContext } from './context.js';
@@ -12,7 +12,7 @@ import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
-import { canMove, rejoin } from './reload.js';
+import { canMove, isOnce, rejoin } from './reload.js';
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
@@ -124,10 +124,8 @@ export class SourceRunner implements Reporter {
     // The dispatchers must know a source before its offer, which would otherwise attract streams to a standby.
     this.dispatchers.report();
     for (const [code, served] of this.services) {
-      served.provided ??= this.provider.provide(
-        code,
-        askForDeclaration((request: Subscription) => this.open(served, request)),
-      );
+      const handler = askForDeclaration((request: Subscription) => this.open(served, request));
+      served.provided ??= this.provider.provide(code, isOnce(served.definition) ? markAsCall(handler) : handler);
     }
   }
 

@@ -2,7 +2,6 @@ import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import { TextMap } from '../../core/text-map.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
-import { announceGap, NOWHERE } from '../delivery/announcements.js';
 import { AnswerReplay } from '../delivery/stream-snapshot.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
@@ -144,17 +143,13 @@ export class AnswerCache implements TimerOwner {
   }
 }
 
-/**
- * Sends the answer of another stream to a stream that has no provider, and ends it.
- * @param hasGap Whether the stream's responses will not add up to one whole answer.
- */
-export function replayAnswer(stream: Stream, log: AnswerLog, ending: Ending, hasGap = false): void {
-  if (stream.status === 'pending') stream.generation = stream.core.nextGeneration();
+/** Sends the answer of another stream to a pending stream that has no provider, and ends it. */
+function replayAnswer(stream: Stream, log: AnswerLog, ending: Ending): void {
+  stream.generation = stream.core.nextGeneration();
   // The responses look live, but make up a state only once all of them have arrived.
   stream.ensureCompleteness();
   if (stream.specialLanes !== undefined) stream.specialLanes.result = log.lastResult();
   updateStatus(stream, CACHED);
-  if (hasGap) announceGap(stream, { ...NOWHERE, reason: 'history' });
   for (const lane of stream.allLanes()) {
     if (lane.delaysResponses) new AnswerReplay(lane.members[0]!, log).passTo(lane);
     else for (const member of lane.members) member.sendSnapshot(new AnswerReplay(member, log));

@@ -6,9 +6,12 @@ import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
 import { CallState } from './state.js';
 
+/** Time for which a relay or node remembers the run of a caller whose connection was lost, in ms. */
+const RESEND_WAIT = 60_000;
+
 /**
- * `"serves": "calls"`. A request has one run, which continues without callers until it ends or its deadline passes. A
- * run is never started or repeated without callers (PROTOCOL.md §42).
+ * `"serves": "calls"`. A run continues without callers until it ends or its deadline passes, but is never started or
+ * repeated without them (PROTOCOL.md §42).
  */
 export const call: StreamKind = {
   ...provided,
@@ -29,7 +32,10 @@ export const call: StreamKind = {
 
   lastSubscriberLeft(stream, last) {
     if (!hasDeclaredRun(stream)) {
-      stream.close();
+      // Only this stream knows which upstream run a resend belongs to.
+      const resendTime = stream.firstUpstream?.provider.relay && stream.run?.resendTime(RESEND_WAIT);
+      if (resendTime) stream.ensureLinger().start(resendTime, last);
+      else stream.close();
       return;
     }
     for (const upstream of stream.upstreams) upstream.share.waiting.abandoned(upstream, stream.core.roughNow());

@@ -1,13 +1,16 @@
-import { endsWithAnswer, hasOnlyCalls } from '../answers/call-rules.js';
+import { endsWithAnswer, hasOnlyCalls, isKnownCall } from '../answers/call-rules.js';
 import { assignProviders } from '../assignment.js';
 import { lingerTime } from '../linger.js';
 import { failOver } from '../status/failover.js';
 import type { StreamKind } from './kind.js';
-import { ProvidedState } from './state.js';
+import { StreamState } from './state.js';
+
+/** Time for which a run continues for the resend of a caller whose connection was lost, in ms. */
+const RESEND_WAIT = 10_000;
 
 /** The rules of a stream that any provider of its code can serve at any time. Each kind overrides some of them. */
 export const provided: StreamKind = {
-  State: ProvidedState,
+  State: StreamState,
 
   retainsEvents: () => false,
 
@@ -37,8 +40,16 @@ export const provided: StreamKind = {
   },
 
   lastSubscriberLeft(stream, last, isNode) {
-    const linger = Math.max(lingerTime(stream, last, isNode), stream.linger?.heldFor ?? 0);
-    if (linger === 0 || stream.status === 'pending') stream.closeIfUnused();
+    const { run } = stream;
+    const isCall = run !== undefined && (run.hasOnlyCallers || isKnownCall(stream));
+    const resendTime = isCall ? run.resendTime(RESEND_WAIT) : 0;
+    // No subscriber can return to a detached run.
+    const lingers = stream.status !== 'pending' && (run === undefined || !stream.isDetached);
+    const linger = Math.max(
+      resendTime,
+      lingers ? Math.max(lingerTime(stream, last, isNode), stream.linger?.heldFor ?? 0) : 0,
+    );
+    if (linger === 0) stream.closeIfUnused();
     else stream.ensureLinger().start(linger, last);
   },
 

@@ -163,6 +163,7 @@ const hasRelay = ({ lanes }: Stream): boolean =>
  */
 export function missingOf(stream: Stream, last: Missing): Missing {
   if (stream.status !== 'pending' || stream.members === 0) return '';
+  if (stream.run?.isWaiting) return last === '' ? '' : 'TIMEOUT';
   if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream, last))) return 'NOT_PROVIDED';
   return last === '' && overdueOf(stream) === undefined ? '' : 'TIMEOUT';
 }
@@ -170,7 +171,7 @@ export function missingOf(stream: Stream, last: Missing): Missing {
 /** Like `missingOf`. DISCONNECTED means that no handler has the request, because a provider is unresponsive. */
 function missingForRelays(stream: Stream, last: Missing): Missing {
   const missing = missingOf(stream, last);
-  if (missing === 'NOT_PROVIDED' || stream.status !== 'pending') return missing;
+  if (missing === 'NOT_PROVIDED' || stream.status !== 'pending' || stream.run?.isWaiting) return missing;
   const isHeld = ({ isUnserved, state, provider }: Upstream) => isUnserved || (state === 'queued' && provider.busy);
   return stream.upstreams.every(isHeld) ? 'DISCONNECTED' : missing;
 }
@@ -184,6 +185,7 @@ export function isUnhandled(stream: Stream): boolean {
 /** Like a `missing` of NOT_PROVIDED, but also for a stream that has lost its provider or its last subscriber. */
 export const hasNoProvider = (stream: Stream): boolean =>
   stream.status !== 'live' &&
+  stream.run?.isWaiting !== true &&
   stream.upstreams.every((upstream) => lacksProvider(stream, upstream, stream.state.lastNotice));
 
 function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstream, last: Missing): boolean {

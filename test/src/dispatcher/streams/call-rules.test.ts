@@ -10,7 +10,7 @@ const SERVICES = {
   'declared and cached': { serves: 'calls', deadline: '1m', cache: '1m' },
 };
 const RULES = [
-  rules.mayDetachAsCall,
+  rules.worksTowardsResult,
   rules.failsWithoutRetry,
   rules.mayBeReordered,
   rules.endsWithAnswer,

@@ -70,15 +70,10 @@ export class Generations extends Checker {
   readonly name = 'generations';
   readonly rules = '1, 7';
 
-  override message(handle: Handle, segment: Segment, { body, generation, sequence, snapshot }: SeenMessage): void {
+  override message(handle: Handle, segment: Segment, { body, generation, snapshot }: SeenMessage): void {
     const { code, text } = handle.options;
     this.check(body.c === code && body.q === text, () => `${handle}: got a response of ${body.c} ${body.q}`);
-    const entry = segment.ledger?.entries[sequence - 1];
-    const expected = entry?.original?.generation === body.g ? entry.generation : body.g;
-    this.check(
-      generation === expected,
-      () => `${handle}: generation ${generation} in the header, ${body.g} in the body`,
-    );
+    this.check(generation === body.g, () => `${handle}: generation ${generation} in the header, ${body.g} in the body`);
     if (segment.damaged || snapshot || this.joins(code)) return;
     this.check(segment.reported.has(generation), () => `${handle}: generation ${generation} was not announced`);
     const late = isNewerGeneration(segment.generation, generation) && handle.options.overflow !== 'latest';
@@ -131,14 +126,12 @@ export class Ends extends Checker {
     }
   }
 
-  override streamEnded({ stream, born, answeredBy }: StreamLedger, { code }: Ending): void {
+  override streamEnded({ stream, born }: StreamLedger, { code }: Ending): void {
     const identity = `${stream.code} ${stream.params}`;
     this.reported.set(identity, this.sim.world.now);
     if (code !== 'COMPLETED' && code !== 'EXITED') return;
     const at = this.completed.get(identity) ?? -1;
-    const began = answeredBy?.born ?? born;
-    this.check(began <= born, () => `${identity}: answered by a later call`);
-    this.check(at >= began, () => `${identity}: the stream completed, but no provider completed it`);
+    this.check(at >= born, () => `${identity}: the stream completed, but no provider completed it`);
   }
 
   override end(handle: Handle, { code, message }: EndEvent): void {
