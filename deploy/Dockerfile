@@ -20,6 +20,7 @@ VOLUME /var/lib/trunkline
 EXPOSE 7400 7480
 # With "http.tls", set TRUNKLINE_HTTP_SCHEME=https. The certificate is not verified, because it does not name 127.0.0.1.
 HEALTHCHECK CMD ["node", "-e", "require(process.env.TRUNKLINE_HTTP_SCHEME ?? 'http').get({ host: '127.0.0.1', port: process.env.TRUNKLINE_HTTP_PORT ?? 7480, path: '/healthz', rejectUnauthorized: false }, (response) => process.exit(response.statusCode === 200 ? 0 : 1))"]
+# A shutdown can wait 20 seconds for running calls and jobs, but Docker allows 10, so run with --stop-timeout 30.
 # tini passes SIGTERM and SIGHUP on, and reaps the orphans that command sources leave.
 ENTRYPOINT ["/usr/bin/tini", "--", "node", "/opt/trunkline/node_modules/trunkline/cli/bin/trunkline.js"]
 CMD ["dispatcher", "--config", "/etc/trunkline/trunkline.json"]

@@ -26,7 +26,7 @@ services:
     mem_limit: 1g
     ulimits:
       nofile: 65536
-    # Longer than "drain" in the configuration.
+    # Longer than "drain", which is 20 seconds by default.
     stop_grace_period: 30s
 
 volumes:

@@ -25,7 +25,6 @@ data:
       "tokens": ["${file:/run/secrets/trunkline/token}"],
       "access": { "roles": {}, "audit": { "file": "/var/lib/trunkline/audit.log" } },
       "shutdownDelay": "5s",
-      "drain": "20s",
       "cluster": {
         "name": "trunkline",
         "node": "${POD_NAME}",

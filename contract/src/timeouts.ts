@@ -25,14 +25,3 @@ export function timeoutOf(service: Service): number {
   }
   return timeout;
 }
-
-/** The default timeout of a plain provider's `stop`, which handlers outside a contract still get. */
-const PLAIN_STOP_MS = 20_000;
-/** Time for the dispatcher to report that the last call has ended. */
-const STOP_MARGIN_MS = 1000;
-
-/** The time within which every running call of these services ends, in milliseconds. */
-export function stopTimeoutOf(services: Iterable<Service>): number {
-  const deadlines = Array.from(services, ({ settings }) => milliseconds(settings.deadline) + STOP_MARGIN_MS);
-  return Math.min(Math.max(PLAIN_STOP_MS, ...deadlines), MAX_TIMEOUT);
-}

@@ -1,7 +1,7 @@
 import { CommandService } from '@trunkline/dispatcher/internal/commands';
 import { TrunklineError } from '@trunkline/proto';
 import { type BindOptions, bind, type Codes, connect, type Provider } from '@trunkline/publisher';
-import { withStopPolicy } from '@trunkline/publisher/internal';
+import { withCutOffListener } from '@trunkline/publisher/internal';
 import { addressesOf, connectionOptions, connectOptions, processOptions } from '../client.js';
 import { type Command, type Input, integerOf } from '../command.js';
 import { allowedKeysOf, pairOf } from '../curve.js';
@@ -10,8 +10,6 @@ import { printError, stdout } from '../output.js';
 import { onSignal } from '../signals.js';
 
 const DEFAULT_KILL = 5000;
-/** Maximum wait for the dispatcher to report the running calls, without `--drain`, in ms. */
-const REPORT_TIMEOUT = 1000;
 
 export const provide: Command = {
   name: 'provide',
@@ -26,7 +24,7 @@ export const provide: Command = {
       help: 'listen on this address instead, for a dispatcher that lists it as a static provider',
     },
     everywhere: { help: 'connect to all addresses at once (the nodes of one cluster)' },
-    drain: { value: 'DURATION', help: 'at SIGTERM or SIGINT, let running calls finish for up to this time' },
+    drain: { value: 'DURATION', help: 'maximum wait for running calls at SIGTERM or SIGINT (default: no limit)' },
     'timeout-kill': {
       value: 'DURATION',
       help: 'delay between SIGTERM and SIGKILL when stopping a command (default: 5s)',
@@ -57,8 +55,8 @@ Commands stop when this process exits. After a SIGKILL, a /bin/sh watchdog in a 
 Processes that leave their process group are not tracked.
 If several processes provide the same code, the send handler of the service chooses between them.
 
-SIGTERM and SIGINT cut off running calls with a warning. With --drain, the provider takes no new requests and answers
-the running calls first. A further SIGINT ends that wait.
+At SIGTERM or SIGINT, the provider takes no new requests, answers the running calls, and exits. --drain or a further
+SIGINT ends that wait, and cuts off the calls with a warning.
 
 Exit codes: 0 after SIGINT or SIGTERM, 1 session closed permanently by the dispatcher, 2 invalid command line.`,
   run,
@@ -73,7 +71,7 @@ async function run(input: Input): Promise<number> {
   process.on('exit', killAll);
   // npm can deliver SIGTERM twice, which must not end the drain.
   const ignore = () => {};
-  if (input.text('drain') !== undefined) process.on('SIGTERM', ignore);
+  process.on('SIGTERM', ignore);
   const abort = new AbortController();
   const off = onSignal(() => abort.abort());
   try {
@@ -120,17 +118,15 @@ async function serve(input: Input, codes: Codes, service: CommandService, signal
   return exit;
 }
 
-/** Only the dispatcher knows which streams are calls, so it is asked even without `--drain`. */
-async function stop(provider: Provider, drainMs: number | undefined): Promise<void> {
-  const remedy = drainMs === undefined ? 'use --drain to let calls finish' : 'the drain has ended too early';
-  const onCutOff = (calls: number, services: readonly number[]) =>
-    printError(
-      `cut off ${calls} running ${calls === 1 ? 'call' : 'calls'} of service ${services.join(', ')}: ${remedy}`,
-    );
-  const waitsFor = drainMs === undefined ? 'reports' : 'calls';
+function reportCutOff(calls: number, services: readonly number[]): void {
+  const what = `${calls} running ${calls === 1 ? 'call' : 'calls'} of service ${services.join(', ')}`;
+  printError(`cut off ${what}: the drain has ended too early`);
+}
+
+async function stop(provider: Provider, timeoutMs: number | undefined): Promise<void> {
   const close = () => void provider.close();
-  if (drainMs !== undefined) process.once('SIGINT', close);
-  await provider.stop(withStopPolicy({ timeoutMs: drainMs ?? REPORT_TIMEOUT }, { waitsFor, onCutOff }));
+  process.once('SIGINT', close);
+  await provider.stop(withCutOffListener({ timeoutMs }, reportCutOff));
   process.off('SIGINT', close);
 }
 

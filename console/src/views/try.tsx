@@ -60,7 +60,12 @@ export function TryPage({ route }: { readonly route: Route }) {
         </p>
       )}
       {service?.serves === 'commands' && (
-        <CommandTrial key={`${code} ${service.from}`} code={code} fields={service.fields ?? []} />
+        <CommandTrial
+          key={`${code} ${service.from}`}
+          code={code}
+          fields={service.fields ?? []}
+          timeoutMs={service.answerTimeMs}
+        />
       )}
       {service !== undefined && service.serves !== 'commands' && (
         <Trial
@@ -88,12 +93,16 @@ function paramsOf(fields: readonly ParamsField[], entered: Entered): { params: s
   }
 }
 
-function CommandTrial({ code, fields }: Omit<TrialProps, 'isPushed'>) {
+interface CommandTrialProps extends Omit<TrialProps, 'isPushed'> {
+  readonly timeoutMs: number | undefined;
+}
+
+function CommandTrial({ code, fields, timeoutMs }: CommandTrialProps) {
   const [entered, setEntered] = useState<Entered>(new Map());
   const { params, error } = paramsOf(fields, entered);
   const attempt = { code, params, filter: '', root: root.href, needsToken: hasToken() };
   const send = async () => {
-    const answer = await sdk.command(currentClient()!, code, { params: new TextEncoder().encode(params) });
+    const answer = await sdk.command(currentClient()!, code, { params: new TextEncoder().encode(params), timeoutMs });
     return `Completed. ${new TextDecoder().decode(answer.body.subarray(0, MAX_SHOWN))}${answer.bodyLength > MAX_SHOWN ? '…' : ''}`;
   };
   const question = <p>Send a command to service {code}? Its handler makes a real change.</p>;

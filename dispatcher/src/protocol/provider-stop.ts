@@ -2,13 +2,18 @@ import { payload, type Session, Timer, type TimerOwner, Type } from '@trunkline/
 import type { Core } from '../core/core.js';
 import type { Provider } from '../providers/provider.js';
 import type { Upstream } from '../providers/upstream.js';
-import { isRunningCall } from '../streams/answers/call-rules.js';
+import { hasCall, isRunningCall } from '../streams/answers/call-rules.js';
+import { warnOnce } from '../streams/provider-choice.js';
 import { streamOf } from '../streams/status/upstream-events.js';
 
 /** Interval for checking the running calls, in ms. Polling keeps the end of an ordinary call free of this work. */
 const POLL_MS = 20;
 /** Maximum number of service codes in a report. */
 const MAX_REPORTED_CODES = 100;
+/** Maximum wait for a run that neither a deadline nor a caller's timeout would end, in ms. */
+const UNLIMITED_RUN_WAIT = 20_000;
+
+const UNLIMITED_RUN = `a stopping provider waits only ${UNLIMITED_RUN_WAIT / 1000} s for a run without a caller: give the service a "deadline"`;
 
 export function reportRunningCalls(session: Session, calls: readonly Upstream[]): void {
   const codes = [...new Set(calls.map(({ stream }) => stream.code))].slice(0, MAX_REPORTED_CODES);
@@ -18,6 +23,7 @@ export function reportRunningCalls(session: Session, calls: readonly Upstream[])
 /** Moves a stopping provider's unsent requests, and reports its running calls until none is left (PROTOCOL.md §41). */
 export class ProviderStop implements TimerOwner {
   private calls: readonly Upstream[] = [];
+  private beganAt = 0;
   private readonly timer = new Timer(this);
 
   constructor(
@@ -27,6 +33,7 @@ export class ProviderStop implements TimerOwner {
   ) {}
 
   begin(): void {
+    this.beganAt = this.core.now();
     this.review('all');
   }
 
@@ -41,7 +48,7 @@ export class ProviderStop implements TimerOwner {
     core.bulkTasks.each((scope === 'all' ? [...provider.upstreams] : this.calls).values(), (upstream) => {
       if (provider.stop !== this) return;
       if (upstream.state === 'queued' || upstream.state === 'waiting') upstream.lose('provider withdrew');
-      else if (isRunningCall(streamOf(upstream), upstream)) running.push(upstream);
+      else if (this.waitsFor(upstream)) running.push(upstream);
     });
     core.bulkTasks.after(() => {
       if (provider.stop !== this) return;
@@ -53,6 +60,15 @@ export class ProviderStop implements TimerOwner {
       this.calls = running;
       if (running.length > 0) core.context.timers.start(this.timer, POLL_MS);
     });
+  }
+
+  private waitsFor(upstream: Upstream): boolean {
+    const stream = streamOf(upstream);
+    if (!isRunningCall(stream, upstream)) return false;
+    if (upstream.isBeforeDeadline || hasCall(stream) || this.core.roughNow() < this.beganAt + UNLIMITED_RUN_WAIT)
+      return true;
+    warnOnce(stream.service, stream, UNLIMITED_RUN, { provider: this.provider.label });
+    return false;
   }
 
   close(): void {

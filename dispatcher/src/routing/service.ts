@@ -1,3 +1,4 @@
+import { MAX_DELAY } from '@trunkline/proto/internal';
 import type { ValueOf } from '../options/option.js';
 import type { serviceOptions } from '../options/tables/streams.js';
 import type { QueueName } from '../queues/declaration.js';
@@ -56,6 +57,16 @@ export function impliedKind({ keep, cache }: Pick<ServiceDefinition, 'keep' | 'c
 
 /** Whether each request has one run, which continues without callers. A command is a declared call with further rules. */
 export const declaresRuns = ({ kind }: ServiceDefinition): boolean => kind === 'call' || kind === 'command';
+
+/** Time allowed for a call to reach a provider, in ms. Only a command has a limit on that, which is `maxWait`. */
+const CALL_WAIT = 5000;
+/** Time for the dispatcher's own error to reach a caller, in ms. */
+const ANSWER_MARGIN = 1000;
+
+/** Returns how long a caller must wait for the answer or the missed deadline, in ms, or 0 without a deadline. */
+export function answerTime({ deadline, maxWait = CALL_WAIT, push }: ServiceDefinition): number {
+  return deadline === undefined || push ? 0 : Math.min(maxWait + deadline + ANSWER_MARGIN, MAX_DELAY);
+}
 
 /** Whether the service has `"serves": "events"`. Without it, its streams may also be finite, or calls. */
 export const declaresEvents = ({ serves }: ServiceDefinition): boolean => serves === 'events';

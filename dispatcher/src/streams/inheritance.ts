@@ -29,13 +29,15 @@ export function inherit(own: ServiceDefinition, facts: ServiceFacts | undefined)
   const { inherits, limits } = own;
   if (inherits === undefined || facts === undefined) return own;
   const takes = (option: InheritedOption) => inherits.includes(option);
-  const { maxKept = limits.maxKept, lingerMs = 0, loadWaitMs = 0 } = facts;
+  const { maxKept = limits.maxKept, lingerMs = 0, loadWaitMs = 0, deadlineMs = 0 } = facts;
   const definition = {
     ...own,
     ...(takes('keep') && { keep: inheritedKeep(own.keep, facts) }),
     ...(takes('linger') && { linger: lingerMs }),
     ...(takes('loadWait') && { loadWait: loadWaitMs }),
     ...(takes('maxKept') && { limits: { ...limits, maxKept } }),
+    // The upstream dispatcher enforces its deadline, whatever is set here, so this only sets the waits of callers.
+    ...(deadlineMs > (own.deadline ?? 0) && { deadline: deadlineMs }),
   };
   return own.serves === undefined
     ? { ...definition, kind: impliedKind(definition, facts.events === true) }

@@ -92,6 +92,7 @@ export interface ServiceFacts {
   maxKept?: number;
   lingerMs?: number;
   loadWaitMs?: number;
+  deadlineMs?: number;
 }
 /** @internal */
 export interface Routes {
@@ -101,13 +102,14 @@ export interface Routes {
   services?: ServiceFacts[];
 }
 const NO_FACTS: ServiceFacts = { from: 0, to: 0, name: '', serves: '', keep: '', size: 0 };
-function readFacts({ maxKept, lingerMs, loadWaitMs, ...facts }: Partial<ServiceFacts>): ServiceFacts {
+function readFacts({ maxKept, lingerMs, loadWaitMs, deadlineMs, ...facts }: Partial<ServiceFacts>): ServiceFacts {
   return {
     ...NO_FACTS,
     ...facts,
     ...(maxKept !== undefined && { maxKept: plain(maxKept) as number }),
     ...(lingerMs !== undefined && { lingerMs: plain(lingerMs) as number }),
     ...(loadWaitMs !== undefined && { loadWaitMs: plain(loadWaitMs) as number }),
+    ...(deadlineMs !== undefined && { deadlineMs: plain(deadlineMs) as number }),
   };
 }
 /** @internal */

@@ -23,7 +23,7 @@ from ._pushing import PUSH_TIMEOUT, Push, Pusher, PushOptions, PushResult
 from ._queues import Queues
 from ._requests import RequestTable
 from ._session import Session, decode
-from ._stopping import STOP_TIMEOUT, Stopping
+from ._stopping import Stopping
 from ._subscribing import Call, Stream, SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableState
 from ._tables import Table
@@ -342,9 +342,10 @@ class Client:
         if self._router.failure is not None:
             raise self._router.failure
 
-    def stop(self, *, timeout: float | None = STOP_TIMEOUT) -> Any:
+    def stop(self, *, timeout: float | None = None) -> Any:
         """Shuts down gracefully: takes no new requests, answers the running calls, and then closes the client.
 
+        A call runs until its deadline, or without one while a caller waits, unless you give a `timeout`.
         Calls that outlast `timeout` seconds are cut off and logged, and may run again. Awaiting the result is optional,
         so the method suits `loop.add_signal_handler`. It waits for the close, except in one of the client's handlers.
         """

@@ -10,8 +10,6 @@ from ._session import Session, decode
 from ._upstream import Upstream
 from ._wire import NO_ROUTE, Frame, Type
 
-# With the 5 seconds of `close`, this fits into the 30 seconds that Kubernetes allows by default.
-STOP_TIMEOUT = 20
 # The `sequence` of the WITHDRAW that begins a stop.
 STOP = 1
 

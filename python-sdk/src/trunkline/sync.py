@@ -22,7 +22,6 @@ from ._pushing import PUSH_TIMEOUT, Push, PushOptions, PushResult
 from ._queues import BlockingQueues as Queues
 from ._requests import Reader
 from ._settlements import ACK, Settlement
-from ._stopping import STOP_TIMEOUT
 from ._subscribing import Stream, SubscribeOptions, SubscriptionInfo, deadline_of
 from ._table_state import TableOptions, TableState
 from ._tables import TableView
@@ -440,9 +439,10 @@ class Client:
         with contextlib.suppress(LoopStoppedError):
             self._loop.wait(self._client.serve_forever)
 
-    def stop(self, *, timeout: float | None = STOP_TIMEOUT) -> None:
+    def stop(self, *, timeout: float | None = None) -> None:
         """Shuts down gracefully: takes no new requests, answers the running calls, and then closes the client.
 
+        A call runs until its deadline, or without one while a caller waits, unless you give a `timeout`.
         Calls that outlast `timeout` seconds are cut off and logged, and may run again. Any thread or signal handler may
         call this method. It waits for the close, except in one of the client's handlers or in gevent's hub.
         """

@@ -30,24 +30,22 @@ async function start(t: TestContext, kind: 'call' | 'stream', ...flags: string[]
   return { provider, answer, beginDrain, finish: () => writeFileSync(join(folder, 'finish'), '') };
 }
 
-test('with --drain, a running call is answered, even after a second SIGTERM', async (t) => {
-  const { provider, answer, beginDrain, finish } = await start(t, 'call', '--drain', '1h');
+test('a running call is answered, even after a second SIGTERM', async (t) => {
+  const { provider, answer, beginDrain, finish } = await start(t, 'call');
   await beginDrain();
   const exited = provider.kill('SIGTERM');
   finish();
   assert.deepEqual([await answer, await exited, provider.err], ['done', 0, '']);
 });
 
-for (const [when, flags] of Object.entries({ 'without --drain': [], 'after --drain': ['--drain', '1s'] })) {
-  test(`a call is cut off with a warning ${when}`, async (t) => {
-    const { provider } = await start(t, 'call', ...flags);
-    assert.equal(await provider.kill('SIGTERM'), 0);
-    assert.match(provider.err, /cut off 1 running call of service 1: .*drain/);
-  });
-}
+test('a call is cut off with a warning after --drain', async (t) => {
+  const { provider } = await start(t, 'call', '--drain', '1s');
+  assert.equal(await provider.kill('SIGTERM'), 0);
+  assert.match(provider.err, /cut off 1 running call of service 1: .*drain/);
+});
 
 test('SIGINT ends a drain', async (t) => {
-  const { provider, beginDrain } = await start(t, 'call', '--drain', '1h');
+  const { provider, beginDrain } = await start(t, 'call');
   await beginDrain();
   assert.equal(await provider.kill('SIGINT'), 0);
 });

@@ -5,6 +5,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher/internal';
+import { minimal, parse } from '../dispatcher/config/helpers.js';
 import { read, root } from '../docs/repository.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, trunkline } from '../support/command.js';
@@ -27,8 +28,16 @@ test('the template unit has the sandbox of the single unit', () => {
   assert.equal(sandboxOf('cores/trunkline@'), sandboxOf('trunkline'));
 });
 
+const DRAIN = parse(minimal).drain / 1000;
+const seconds = (file: string, pattern: RegExp) => Number(pattern.exec(read(`deploy/${file}`))![1]);
+
+test('no deployment kills a single dispatcher during the default drain', () => {
+  assert.doesNotMatch(read('deploy/trunkline.json'), /"drain":/);
+  for (const file of ['trunkline.service', 'compose.yaml', 'Dockerfile'])
+    assert.ok(seconds(file, /(?:TimeoutStopSec=|stop_grace_period: |--stop-timeout )(\d+)/) >= DRAIN + 10, file);
+});
+
 test('no deployment kills a cluster node before its own shutdown timeout', () => {
-  const seconds = (file: string, pattern: RegExp) => Number(pattern.exec(read(`deploy/${file}`))![1]);
   for (const [file, configuration] of [
     ['cluster/node.conf', 'cluster/trunkline.json'],
     ['cluster/compose.yaml', 'cluster/trunkline.json'],
@@ -37,7 +46,8 @@ test('no deployment kills a cluster node before its own shutdown timeout', () =>
   ] as const) {
     const allowed = seconds(file, /(?:TimeoutStopSec=|stop_grace_period: |terminationGracePeriodSeconds: )(\d+)/);
     const delay = seconds(configuration, /"shutdownDelay": "(\d+)s"/);
-    assert.ok(allowed > delay + seconds(configuration, /"drain": "(\d+)s"/) + 60, file);
+    assert.ok(allowed > delay + DRAIN + 60, file);
+    assert.doesNotMatch(read(`deploy/${configuration}`), /"drain":/);
   }
 });
 
@@ -147,7 +157,7 @@ test("check and restore work in a shell without the service's secrets", async (c
     const command = trunkline(context, words);
     return [await command.exited, command.out + command.err] as const;
   };
-  writeFileSync(file, shipped.replace('"20s"', '"soon"'));
+  writeFileSync(file, shipped.replace('"services"', '"drain": "soon", "services"'));
   const [invalid, report] = await run('check', '--without-secrets', file);
   assert.equal(invalid, 2);
   assert.match(report, /\$\.drain: .*\$\.tokens\[0\]: warning: not checked: /s);

@@ -27,7 +27,7 @@ export async function rollOut(
 ): Promise<void> {
   await using system = await ReplicatedCluster.create({
     services: [{ code: 1, ...pushed }, { code: 2 }, queue(3)],
-    ...{ shutdownDelay: '5s', drain: '20s', tokens: [token], trustedProxies: ['127.0.0.1'] },
+    ...{ shutdownDelay: '5s', tokens: [token], trustedProxies: ['127.0.0.1'] },
   });
   const addresses = new Map<string, string>();
   for (const name of nodes) addresses.set(name, `127.0.0.1:${await freePort()}`);

@@ -72,7 +72,7 @@ export function dispatcherFile(
       sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream')) },
     }),
     ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),
-    ...(home && { drain: '20s', cluster: { name: 'drill', node: name, ...routes, ...links, home } }),
+    ...(home && { cluster: { name: 'drill', node: name, ...routes, ...links, home } }),
   });
 }
 

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { type Connection, silentLog, Timer, type Timers } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
+import { detach } from '../../../dispatcher/dist/streams/answers/detaching.js';
 import { ClusterSimulation } from '../sim/cluster.js';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, observe, standalone } from '../support/topologies.js';
@@ -143,6 +144,22 @@ for (const [where, deploy] of Object.entries(deployments)) {
     for (const lines of streams) assert.equal(lines.at(-1), 'new');
   });
 
+  for (const options of [{}, DECLARED]) {
+    const limit = options === DECLARED ? 'its deadline' : 'its caller leaves';
+    test(`${where}, a stop waits for a slow call, and for a hung one until ${limit}`, async () => {
+      const system = await deploy(options);
+      const old = await system.start('old');
+      system.call('slow', 50_000);
+      system.call('hung', 3_600_000, 'plain', options === DECLARED ? 3_600_000 : 60_000);
+      await system.advance(500);
+      void old.stop();
+      await system.advance(58_000);
+      assert.deepEqual([[...system.answers], old.state], [[['slow', 'old']], 'connected']);
+      await system.advance(3000);
+      assert.deepEqual([system.answers.get('hung'), old.state], ['TIMEOUT', 'closed']);
+    });
+  }
+
   for (const readers of ['no callers', 'subscribers']) {
     test(`${where}, a stop waits for declared runs with ${readers}`, async () => {
       const system = await deploy(DECLARED);
@@ -203,6 +220,32 @@ test('neither an unanswered subscription nor a run past its deadline delays a st
   }
 });
 
+test('a hung run that has neither a deadline nor a caller delays a stop for 20 seconds', async () => {
+  const deployment = await single();
+  const { system, advance } = deployment;
+  const old = await deployment.start('old');
+  deployment.call('hung', 3_600_000, 'plain', 5000);
+  await advance(100);
+  deployment.subscribe('hung', 'plain', 3_600_000);
+  await advance(100);
+  for (const stream of system.dispatchers.get(CENTRE)!.registry.streamsOf(CODE)) detach(stream);
+  void old.stop();
+  await advance(19_000);
+  assert.equal(old.state, 'connected');
+  await advance(2000);
+  assert.equal(old.state, 'closed');
+  assert.equal(system.warnings.filter((line) => line.includes('give the service a "deadline"')).length, 1);
+});
+
+test('a stop ends when its dispatcher stops answering', async () => {
+  const deployment = await single(DECLARED);
+  const old = await deployment.start('old');
+  for (const link of deployment.system.network.links(CENTRE)) link.dropping = link.peer!.dropping = true;
+  void old.stop();
+  await deployment.advance(8000);
+  assert.equal(old.state, 'closed');
+});
+
 type Interruption = (system: Awaited<ReturnType<typeof single>>, provider: Provider) => unknown;
 const interruptions: Record<string, Interruption> = {
   'timeoutMs (20000) has passed': (system) => system.advance(1000),
@@ -217,7 +260,7 @@ for (const [cause, interrupt] of Object.entries(interruptions)) {
     system.call('short', 1000);
     system.call('hung', 600_000);
     await system.advance(100);
-    const stops = [old.stop(), old.stop({ timeoutMs: 0 })];
+    const stops = [old.stop({ timeoutMs: 20_000 }), old.stop({ timeoutMs: 0 })];
     await system.advance(19_500);
     assert.equal(old.state, 'connected');
     await interrupt(system, old);

@@ -37,6 +37,10 @@ export function logOf({ err }: RunningCommand): LogLine[] {
     .map((line) => JSON.parse(line) as LogLine);
 }
 
+/** A test that ends with work in progress would otherwise wait 20 seconds for its dispatcher to stop. */
+export const withShortDrain = (configuration: object): object =>
+  'drain' in configuration ? configuration : { ...configuration, drain: '5s' };
+
 /** Creates a temporary folder that is removed when the test ends. */
 export function temporaryFolder(context: TestContext, prefix = 'trunkline-'): string {
   const folder = mkdtempSync(join(tmpdir(), prefix));
@@ -58,7 +62,7 @@ export async function startDaemon(context: TestContext, configuration: object): 
 
   const configure = (changed: object) => {
     current = changed;
-    writeFileSync(file, JSON.stringify({ ...current, listen: [address] }));
+    writeFileSync(file, JSON.stringify({ ...withShortDrain(current), listen: [address] }));
   };
   const start = async (changed = current): Promise<void> => {
     configure(changed);

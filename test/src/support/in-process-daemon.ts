@@ -6,7 +6,7 @@ import { silentLog } from '@trunkline/proto/internal';
 import type { ConnectOptions } from '@trunkline/proto/internal/connect';
 import { pino } from 'pino';
 import './bundled-sources.js';
-import { temporaryFolder } from './cli-daemon.js';
+import { temporaryFolder, withShortDrain } from './cli-daemon.js';
 
 export const quiet: Pick<ConnectOptions, 'log'> = { log: silentLog };
 
@@ -52,6 +52,6 @@ export class InProcessDaemon {
 
   write(content: object | string | Uint8Array): void {
     const plain = typeof content === 'string' || content instanceof Uint8Array;
-    writeFileSync(this.file, plain ? content : JSON.stringify(content));
+    writeFileSync(this.file, plain ? content : JSON.stringify(withShortDrain(content)));
   }
 }

@@ -1,6 +1,7 @@
 import { writeJson } from '@trunkline/proto/internal';
 import type { Rule } from '../../params/rule.js';
 import { choicesOf, descriptionOf, fieldsOf, typesOf } from '../../params/shape.js';
+import { answerTime } from '../../routing/service.js';
 import { deadLetterQueues } from '../dead-letter-queues.js';
 import { invalid } from '../input.js';
 import type { View } from '../operation.js';
@@ -26,6 +27,8 @@ export type ServiceDescription =
       readonly to: number;
       readonly push?: true | undefined;
       readonly serves?: 'calls' | 'events' | 'commands' | undefined;
+      /** How long a caller should wait, if the service has a deadline. */
+      readonly answerTimeMs?: number | undefined;
       readonly params?: object | undefined;
       readonly fields?: readonly ParamsField[] | undefined;
     }
@@ -58,7 +61,8 @@ export const service: View = {
     }
     const service = registry.service(code) ?? invalid(`no service has the code ${code}`);
     const { paramsSchema } = service;
-    const { name, from, to, push, serves, params, keep } = service.definitionOf(code);
+    const definition = service.definitionOf(code);
+    const { name, from, to, push, serves, params, keep } = definition;
     return writeJson({
       kind: 'live',
       name,
@@ -66,6 +70,7 @@ export const service: View = {
       to,
       push,
       serves,
+      answerTimeMs: answerTime(definition) || undefined,
       keep: keep.mode === 'none' ? undefined : keep.mode,
       params,
       fields: paramsSchema && describeFields(paramsSchema.rule),

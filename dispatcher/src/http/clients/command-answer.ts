@@ -7,9 +7,8 @@ import { RequestAnswer } from './request-answer.js';
 export class CommandAnswer extends RequestAnswer {
   /** A command that still waits is cancelled first, so that the caller receives a retryable error. */
   protected override timedOut(): void {
-    const { timeoutMs } = this.request;
     const stream = this.request.member()?.lane.stream;
-    if (stream?.command?.isWaiting && stream.members === 1) stream.end(stream.command.overdue(timeoutMs));
+    if (stream?.command?.isWaiting && stream.members === 1) stream.end(stream.command.overdue(this.timeoutMs));
     else super.timedOut();
   }
 

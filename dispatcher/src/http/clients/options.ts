@@ -5,8 +5,8 @@ import { QueryFields } from '../../params/query-fields.js';
 import { type Rule, shortened } from '../../params/rule.js';
 import { canonicalParams } from '../query.js';
 
-/** Default time for which a call waits for its answer, in ms. */
-const DEFAULT_TIMEOUT = 10_000;
+/** Default time for which a request waits for its answer, unless its service's deadline needs more, in ms. */
+export const DEFAULT_TIMEOUT = 10_000;
 /** Range of a stream's heartbeat interval, in ms. Many proxies close a connection that has been idle for a minute. */
 const HEARTBEAT = { min: 1000, max: 30_000 };
 
@@ -23,7 +23,10 @@ export const optionSchemas = {
   output: { enum: ['body', 'json'], description: 'With json, a message is an object with its metadata and body.' },
   final: { enum: ['true', 'false'], description: 'Whether to wait for the last response of a call. Default: false.' },
   heartbeat: { type: 'string', description: 'Interval of heartbeat events, from 1s to 30s. Default: none.' },
-  timeout: { type: 'string', description: 'Time to wait for the answer, such as 500ms. Default: 10s.' },
+  timeout: {
+    type: 'string',
+    description: 'Time to wait for the answer, such as 500ms. Default: 10s, or more to cover the deadline of a call.',
+  },
   key: { type: 'string', description: 'Key of the message.' },
   tag: { type: 'string', description: 'Tag of the message.' },
   id: { type: 'string', description: 'Message ID for deduplication, like the Idempotency-Key header.' },

@@ -44,7 +44,7 @@ test('the written configuration keeps units, placeholders and param templates', 
 test('the configuration view has every section, and follows a reload', async (t) => {
   const more = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' }, limits: { sessionsPerSecond: 4321 } };
   const local = await InProcessDaemon.start(t, [], more);
-  const file = { listen: ['tcp://127.0.0.1:0'], ...more, name: 'staging', services: [] };
+  const file = { listen: ['tcp://127.0.0.1:0'], ...more, name: 'staging', drain: '5s', services: [] };
   local.write(file);
   assert.deepEqual((await local.daemon.reloadOrThrow()).diff.live, ['name']);
   const shown = await (await fetch(`${local.dispatcher.httpAddress}/api/configuration`)).json();

@@ -105,7 +105,7 @@ test('reordering, reformatting or spelling out defaults does not count as a chan
   const other = parseText(`{"modules" : {"onProbe":{"log":{"options":{"b":[1,{"d":3,"c":2}],"a":1},"path":"./x"}}},
     "services":[{"code":2,"probeMisses":3},
       {"limits":{"maxParams":1024,"maxStreams":5},"keep":{"ring":5},"code":1}],
-    "listen":["tcp://*:2","tcp://*:1"], "log":{"level":"info"}, "drain":"5000ms"}`);
+    "listen":["tcp://*:2","tcp://*:1"], "log":{"level":"info"}, "drain":"20000ms"}`);
   const diff = diffConfigurations(one, other);
   assert.deepEqual(diff, { services: { added: [], removed: [], changed: [] }, live: [], restart: [], unchanged: true });
 });
