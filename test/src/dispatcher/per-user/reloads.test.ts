@@ -46,6 +46,7 @@ for (const perUser of [true, false]) {
     era = 'after';
     const { effects = [] } = await shop.reload(services(perUser));
     await running;
+    await until(() => lines.length > 2, 'the subscription has ended');
     assert.deepEqual(lines, ['live', 'ada before', 'end PARAMS_INVALID']);
     assert.deepEqual(
       effects
