@@ -108,6 +108,27 @@ for (const options of [{ keep: 'last', retry: true }, { serves: 'events' }]) {
       );
     });
 
+    test('a subscriber that resumes at an edge is not ended by a refusal that has crossed its request', async () => {
+      const { system, database } = await relayed(options);
+      const clients = [new Client(system.dial(EDGE)), new Client(system.dial(EDGE))];
+      await system.advance(1000);
+      database.isDown = true;
+      const [link] = system.network.links(CENTRE);
+      link!.peer!.pause();
+      observe(clients[0]!.subscribe(CODE));
+      await system.advance(10);
+      assert.equal(database.failures, 1);
+      const subscription = clients[1]!.subscribe(CODE, { start: { after: 0, epoch: Uint8Array.of(1, 2, 3) } });
+      observe(subscription);
+      await system.advance(10);
+      link!.peer!.resume();
+      await system.advance(1000);
+      assert.equal(subscription.state, 'stale');
+      database.isDown = false;
+      await system.advance(60_000);
+      assert.equal(subscription.state, 'live');
+    });
+
     for (const how of ['handover', 'takeover']) {
       test(`a stream is retried after a ${how} by another node`, async () => {
         const cluster = new ClusterSimulation(1, { requests: 1, services: [{ code: CODE, ...options }] });
