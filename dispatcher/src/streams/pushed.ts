@@ -2,7 +2,7 @@
 
 import type { Core } from '../core/core.js';
 import { PushState } from './kinds/state.js';
-import { createHistory } from './retained/retention.js';
+import { clearHistory } from './retained/retention.js';
 import { RingHistory } from './retained/ring.js';
 import { watchSource } from './status/source-health.js';
 import { awaitNextValue } from './status/state-wait.js';
@@ -63,11 +63,9 @@ export function endPush(stream: Stream): void {
 
 /** Drops a pushed last value after a newer one may have been lost. No provider would send the current one again. */
 export function dropPushedValue(stream: Stream): void {
-  const { history, service, core } = stream;
+  const { history, service } = stream;
   if (!service.definition.push || history?.keep.mode !== 'last' || !history.hasValues) return;
-  history.report(core.memory.retained, 0);
-  stream.history = createHistory(history.keep, history.maxBytes, stream.sequence);
-  stream.history!.chargeTo(service.totals);
+  clearHistory(stream);
   if (service.definition.loadWait !== 0) awaitNextValue(stream);
 }
 

@@ -121,3 +121,43 @@ for (const [where, nodes, readAt] of [
     });
   }
 }
+
+for (const from of ['kept', 'live'] as const) {
+  test(`at an edge without retention, a reader with start ${from} is stale after it has missed a value`, async () => {
+    const { system, restart } = await start(PROVIDED, 'ae', true);
+    const edge = [{ ...EDGE, keep: 'none' }];
+    system.servicesOf.set('e', edge);
+    system.reload('e', edge);
+    let send = (_: string) => {};
+    system.provide(['a'], 1, (run) => {
+      send = (value) => void run.respond(value);
+      send('before');
+    });
+    for (const node of 'ae') system.client(node).client.subscribe(1, {}, () => {});
+    const { client, process } = system.client('e');
+    const subscription = client.subscribe(1, { start: from });
+    const events = record(subscription);
+    const disconnect = async (missed?: string) => {
+      system.network.block(process.name, 'e');
+      if (missed !== undefined) send(missed);
+      await system.wait(3000);
+      system.network.unblock(process.name, 'e', true);
+      await system.wait(5000);
+    };
+    await system.wait(1000);
+    send('closed');
+    await system.wait(1000);
+    await disconnect();
+    assert.equal(subscription.state, 'live');
+    for (const interrupt of [() => disconnect('open'), () => restart('e')]) {
+      events.length = 0;
+      await interrupt();
+      await disconnect();
+      assert.ok(!events.includes('live'), events.join());
+      assert.match(events.at(-1)!, /^stale: .*"keep": "none"/);
+      send('locked');
+      await system.wait(100);
+      assert.deepEqual(events.slice(-2), ['locked', 'live']);
+    }
+  });
+}

@@ -234,7 +234,7 @@ test("a source's silence does not make the value of an earlier run live", async 
   const mark = JSON.stringify(join(temporaryFolder(t), 'printed'));
   const script = `if (!fs.existsSync(${mark})) fs.writeFileSync(${mark}, ''), console.log('closed'); setInterval(Date.now, 1000)`;
   const { client } = await startSources(t, {}, [
-    { code: 1, ...hasty, source: { command: [process.execPath, '-e', script] } },
+    { code: 1, ...hasty, keep: 'last', source: { command: [process.execPath, '-e', script] } },
   ]);
   const texts: string[] = [];
   const first = client.subscribe(1, {}, (message) => void texts.push(message.text()));

@@ -75,3 +75,41 @@ for (const address of [CENTRE, EDGE]) {
     }
   });
 }
+
+for (const [name, source] of Object.entries(FEEDS)) {
+  for (const address of [CENTRE, EDGE]) {
+    test(`a quiet feed from ${name} is live after a gap, without its earlier response, at ${address}`, async () => {
+      for (const interrupt of ['reconnect', 'restartRunner', 'restartDispatcher'] as const) {
+        const feed = await FeedSystem.start({ source });
+        const first = feed.client(address).subscribe(CODE);
+        const lines = observe(first);
+        await feed.advance(5000);
+        await feed.send('1');
+        lines.length = 0;
+        await feed[interrupt]();
+        assert.deepEqual([first.state, gapsIn(lines) > 0], ['live', true], `${interrupt}: ${lines}`);
+        const late = observe(feed.client(address).subscribe(CODE));
+        await feed.advance(100);
+        assert.deepEqual([late.includes('live'), late.includes('1')], [true, false], `${interrupt}: ${late}`);
+      }
+    });
+  }
+}
+
+test('a subscriber of a feed that started live gets the response that it has missed before it is live again', async () => {
+  const feed = await FeedSystem.start({});
+  feed.client(EDGE).subscribe(CODE, {}, () => {});
+  await feed.advance(1000);
+  const lines = observe(feed.client(EDGE).subscribe(CODE, { start: 'live' }));
+  await feed.advance(1000);
+  await feed.send('1');
+  feed.system.network.links(EDGE)[1]!.cut();
+  for (const body of ['2', '3']) await feed.send(body);
+  lines.length = 0;
+  feed.system.network.restore(EDGE);
+  await feed.advance(10_000);
+  assert.deepEqual(
+    lines.filter((line) => !line.startsWith('stale')),
+    ['gap 1 history', '3', 'live'],
+  );
+});

@@ -24,7 +24,6 @@ for (const [name, source] of Object.entries(FEEDS)) {
     for (const [options, address] of [
       [{ keep: 'last' }, CENTRE],
       [{ keep: 'last' }, EDGE],
-      [{}, CENTRE],
     ] as const) {
       const { feed, first, lines } = await withValue({ ...options, source }, address);
       await feed.reconnect();

@@ -16,7 +16,7 @@ import type { StreamMember } from '../../streams/delivery/member.js';
 import type { StreamClusterState } from '../../streams/placement.js';
 import { dropPushedValue } from '../../streams/pushed.js';
 import type { Recorder } from '../../streams/recorder.js';
-import { reportGap, reportLoss } from '../../streams/status/continuity.js';
+import { forgetLastEvent, reportGap, reportLoss } from '../../streams/status/continuity.js';
 import { markBoundary } from '../../streams/status/stream-status.js';
 import type { Stream } from '../../streams/stream.js';
 import { isNode } from '../node-credentials.js';
@@ -177,6 +177,7 @@ export class ClusteredStream implements StreamClusterState {
     this.skipped += sequence - stream.sequence;
     stream.sequence = sequence;
     dropPushedValue(stream);
+    forgetLastEvent(stream);
     // The new owner calls the provider's handler again.
     if (stream.history !== undefined) stream.history.restartedAt = sequence;
     this.continuousSince = Math.max(this.continuousSince, sequence);

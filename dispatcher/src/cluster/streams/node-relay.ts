@@ -5,7 +5,7 @@ import type { Upstream } from '../../providers/upstream.js';
 import { isInterruption } from '../../streams/delivery/announcements.js';
 import { discardKeys } from '../../streams/retained/outdated-keys.js';
 import { RingHistory } from '../../streams/retained/ring.js';
-import { reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
+import { forgetLastEvent, reportLoss, reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import type { Stream } from '../../streams/stream.js';
 import { type ClusteredStream, clustered, isOtherTerm, TERM } from './clustered-stream.js';
 
@@ -204,6 +204,7 @@ class NodeRequest extends RelayRequest {
     else {
       // Do not advance the stream's sequence number, because the snapshot that follows may contain responses with lower
       // numbers.
+      forgetLastEvent(stream);
       if (stream.history !== undefined) stream.history.dropped = last;
       if (isSameOwner) reportUnknownGap(stream);
     }

@@ -6,18 +6,15 @@ import { provided } from './provided.js';
 
 /**
  * `"keep": "last"`. A new run sends the value again and a late subscriber gets the retained one, so neither is a gap.
- * Whoever holds the value of an earlier run is stale until then. A feed that has `keep` only by default may
- * send events instead, and so follows the rules of both.
+ * Whoever holds the value of an earlier run is stale until then. A feed that has `keep` only by default counts as
+ * events instead, and forgets its last response at a gap in case that was a value.
  */
 export const value: StreamKind = {
   ...provided,
 
   retainsEvents: (stream) => !stream.kind.holdsState(stream) && !isReadAsCall(stream) && stream.answerLog === undefined,
 
-  runStarted(stream, upstream) {
-    // A feed of events may be quiet for long. The readers of a value that the stream has never had wait on their own.
-    if (stream.hasBegun || !stream.kind.retainsEvents(stream)) awaitState(stream, upstream);
-  },
+  runStarted: awaitState,
 
   needsGap(joining) {
     const { member, start } = joining;

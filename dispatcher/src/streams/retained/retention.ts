@@ -5,6 +5,7 @@ import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';
 import type { TableBatch } from '../delivery/new-keys.js';
 import { passes } from '../delivery/visible-keys.js';
+import type { Stream } from '../stream.js';
 import { History, MAX_ON_HEAP, NATIVE_OVERHEAD, type Replaced } from './history.js';
 import type { HistoryReader } from './history-reader.js';
 import { ListReader } from './list-reader.js';
@@ -40,6 +41,14 @@ export function createHistory(keep: Keep, maxBytes: number, since: number): Hist
     case 'ring':
       return new RingHistory(keep, keep.size, maxBytes, since);
   }
+}
+
+/** Replaces a stream's retained responses with an empty buffer. */
+export function clearHistory(stream: Stream): void {
+  const history = stream.history!;
+  history.report(stream.core.memory.retained, 0);
+  stream.history = createHistory(history.keep, history.maxBytes, stream.sequence);
+  stream.history!.chargeTo(stream.service.totals);
 }
 
 /** Whether a stream's buffer of retained responses was created with the given options. */

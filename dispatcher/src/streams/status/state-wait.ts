@@ -15,7 +15,10 @@ export const sendsOnlyChanges = ({ definition }: Stream): boolean => definition.
 /** Whether every run sends the state that the stream retains. */
 export function expectsState(stream: Stream): boolean {
   if (!retainsState(stream) || isReadAsCall(stream) || stream.completeness!.relaysChanges) return false;
-  return !sendsOnlyChanges(stream) || stream.firstUpstream?.servedBy === 'table';
+  const servedBy = stream.firstUpstream?.servedBy;
+  if (servedBy === 'table') return true;
+  // A feed of events may be quiet for long. Unlike a handler, it reports the gap of a new run itself.
+  return !sendsOnlyChanges(stream) && (servedBy === 'handler' || !stream.kind.retainsEvents(stream));
 }
 
 /** Whether a working provider serves the stream, which is stale only until that provider has sent its state. */
@@ -83,8 +86,8 @@ export function outdateValue(stream: Stream): void {
 
 /** Keeps a request waiting that is moved to a subscription of its own. */
 export function inheritWait(member: StreamMember, from: StreamMember): void {
-  const wait = member.lane.stream.completeness?.wait;
-  if (wait?.has(from)) wait.add(member);
+  const { completeness, state } = member.lane.stream;
+  for (const members of [completeness?.wait, state.missedValue]) if (members?.has(from)) members.add(member);
 }
 
 /** Whether a subscriber continues an earlier subscription. Another cluster node waits for the state itself. */
