@@ -26,7 +26,10 @@ export const needsOnlyResult = ({ member: { peer }, request, start }: Joining): 
 
 /**
  * Whether a subscriber returns to another epoch, and knows of no response in either. It then reports no gap itself,
- * although the stream may have had events in its absence, of which nothing remains.
+ * although the stream may have had events in its absence, of which nothing remains. A KEPT start asks for none of them.
  */
 export const returnsToEmptyStream = ({ member, start, resumption }: Joining): boolean =>
-  resumption.kind === 'fresh' && start.epoch.length > 0 && start.sequence + member.lane.stream.sequence === 0;
+  resumption.kind === 'fresh' &&
+  start.from !== payload.StartFrom.KEPT &&
+  start.epoch.length > 0 &&
+  start.sequence + member.lane.stream.sequence === 0;

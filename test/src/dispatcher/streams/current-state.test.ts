@@ -208,6 +208,38 @@ test('a pushed value that a restart has lost is stale for its holder until the n
   assert.deepEqual(held, ['open']);
 });
 
+for (const [where, address, options] of [
+  ['on one dispatcher', CENTRE, VALUE],
+  ['behind an edge', EDGE, VALUE],
+  ['with a ring', CENTRE, {}],
+] as const) {
+  test(`a reader of the latest value keeps a lost pushed value as stale ${where}`, async () => {
+    const service = { push: true, params: { properties: { id: { type: 'integer' } } }, ...options };
+    const { system, advance } = await standalone(service);
+    await system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }]);
+    const pusher = new Provider();
+    pusher.attach(dial(system, CENTRE));
+    const connection = dial(system, address);
+    const client = new Client(connection);
+    const [holder, other] = [1, 2].map((id) => latestOf(client, CODE, { id }, { decode: (each) => each.text() }));
+    await advance(500);
+    void push(pusher, CODE, 'closed', { params: { id: 1 } });
+    await advance(500);
+    const shown = new Set<string>();
+    for (const event of ['status', 'change'] as const)
+      holder!.on(event, () => shown.add(`${holder!.status} ${holder!.get('')}`));
+    await system.kill(CENTRE);
+    await system.start(CENTRE, [{ code: CODE, ...service }]);
+    await advance(20_000);
+    connection.session!.lost('cut');
+    await advance(20_000);
+    assert.deepEqual([[...shown], other!.status], [['stale closed'], 'live']);
+    void push(pusher, CODE, 'open', { params: { id: 1 } });
+    await advance(500);
+    assert.deepEqual([holder!.status, holder!.get('')], ['live', 'open']);
+  });
+}
+
 /** Starts a dispatcher and a provider whose warnings are recorded. */
 async function logged(options: object) {
   const topology = await standalone(options);
