@@ -223,3 +223,20 @@ def test_a_blocking_table_can_be_read_while_it_changes(address, n):
                 break
         wait_until(lambda: len(table) == 10)
     assert (table.status, table.error, list(table.changes())) == ("ended", None, [])
+
+
+@in_loop
+async def test_a_missed_deadline_ends_the_table_of_a_call(start_dispatcher):
+    dispatcher = start_dispatcher(services=[{"code": 1, "serves": "calls", "deadline": "100ms"}])
+    async with trunkline.connect(dispatcher.address) as client:
+        runs = []
+
+        @client.provide(1)
+        async def hang():
+            runs.append(1)
+            await asyncio.Event().wait()
+
+        with pytest.raises(TrunklineError, match="TIMEOUT") as failure:
+            async with asyncio.timeout(PATIENCE), client.table(1) as table:
+                await table.ready()
+        assert (failure.value.retryable, len(runs)) == (False, 1)

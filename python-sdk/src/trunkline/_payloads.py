@@ -146,6 +146,7 @@ class Refused(Payload):
     message: str = ""
     retryable: bool = False
     position: int = 0
+    overdue: bool = False
 
 
 @dataclass
@@ -155,6 +156,7 @@ class End(Payload):
     exit: int | None = None
     retryable: bool = False
     hidden: bool = False
+    overdue: bool = False
 
 
 @dataclass
