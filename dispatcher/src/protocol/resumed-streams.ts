@@ -1,8 +1,9 @@
-import { type Link, sameBytes } from '@trunkline/proto/internal';
+import type { Link } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { User } from '../core/users.js';
 import { Peer } from '../peers/peer.js';
 import { StreamMember } from '../streams/delivery/member.js';
+import { isEpochOf } from '../streams/retained/ring-origin.js';
 
 /**
  * Times for which a session that has replaced another cannot be replaced itself, in ms. A further step would take
@@ -45,7 +46,7 @@ export class ResumedStreams {
 function isHttpStream({ session: { link }, requests }: Peer, epoch: Uint8Array): boolean {
   if (link.http === undefined || link.http.isCall === true) return false;
   const [member] = requests.values();
-  return member instanceof StreamMember && sameBytes(member.lane.stream.epoch, epoch);
+  return member instanceof StreamMember && isEpochOf(member.lane.stream, epoch);
 }
 
 /** Returns the step for the successor of a session, or undefined while the session is within its grace period. */

@@ -1,6 +1,6 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto/internal';
-import { beginRun, reportLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
+import { beginRun, reportOwnLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
 import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
@@ -33,7 +33,7 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
   const isLost = how === 'lost' || how === 'refiltered';
   // The new filter may hide retained keys, and an upstream dispatcher without a table cannot say which.
   if (how === 'refiltered' && !table) history?.forgetKeys(stream.sequence);
-  if (isLost) reportLoss(stream, 0);
+  if (isLost) reportOwnLoss(stream);
   if (isLost) expectFirstEvent(stream);
   if (how !== 'continued') beginRun(stream);
   const log = stream.answerLog;
