@@ -29,7 +29,7 @@ export const request: Command = {
   count: { min: 1, max: 1 },
   options: {
     params: { value: 'JSON', help: 'request params; the code and params identify the stream' },
-    execution: { value: 'KEY', help: 'share a run only with concurrent requests that have the same key' },
+    execution: { value: 'KEY', help: 'join the run in progress that has this key' },
     timeout: { value: 'DURATION', help: 'timeout for connecting and receiving the response (default: 30s)' },
     ...formatOptions,
     ...connectionOptions,

@@ -220,7 +220,7 @@ export const ownServiceOptions = {
   ).having({ defaultText: '`false`' }),
   serves: choice(
     ['calls', 'events', 'commands'],
-    '`"calls"` gives each request [one run](calls.md#one-run-per-request), which continues without callers until it ends or the required `deadline` passes. `"events"` declares [events](providers.md#events) that never end, so that exceptions are retried and a gap also precedes the first event. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
+    '`"calls"` declares [calls](calls.md#declared-calls), whose runs continue without callers until they end or the required `deadline` passes. `"events"` declares [events](providers.md#events) that never end, so that exceptions are retried and a gap also precedes the first event. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',
   ),
   maxWait: duration(
     'With `"serves": "commands"`, the time within which a command must [start](commands.md#order-and-overload). Otherwise it fails with a retryable error.',

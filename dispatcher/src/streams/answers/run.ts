@@ -16,8 +16,6 @@ const nameOf = ({ origin, request }: Caller): string => `${request} ${paramsKey(
 
 /** The state of a stream that answers a request for the next run. */
 export class Run implements TimerOwner {
-  /** Whether only callers have joined. Otherwise the stream may be endless, unless its service or provider says not. */
-  hasOnlyCallers = true;
   /** Set while the run waits for earlier ones. */
   private timer: Timer | undefined = undefined;
   /** Most runs have one caller, and need neither a set nor its name. */
@@ -27,7 +25,11 @@ export class Run implements TimerOwner {
   private lost = 0;
   private lostAt = 0;
 
-  constructor(private readonly stream: Stream) {}
+  constructor(
+    private readonly stream: Stream,
+    /** Whether only callers have joined. Otherwise the stream may be endless, unless it is known to be a call. */
+    public hasOnlyCallers: boolean,
+  ) {}
 
   add(caller: Caller): void {
     if (this.first === undefined) {
@@ -50,8 +52,8 @@ export class Run implements TimerOwner {
     this.lostAt = this.stream.core.roughNow();
   }
 
-  resent(): void {
-    if (this.lost > 0) this.lost--;
+  resent(caller: Caller): void {
+    if (this.lost > 0 && this.has(caller)) this.lost--;
   }
 
   /** Returns for how much longer a lost caller may resend its request, if it has `limit` ms for that. */

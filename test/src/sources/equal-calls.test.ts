@@ -1,0 +1,55 @@
+// Equal calls of a source with `once` (docs/calls.md#sharing-runs).
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Client } from '@trunkline/subscriber/core';
+import { latestOf } from '../../../subscriber-sdk/dist/live-client.js';
+import { LOADED, OverloadScenario } from './overload-scenario.js';
+
+const params = { id: 'same' };
+
+async function start(budget: string): Promise<OverloadScenario> {
+  const source = { http: 'http://127.0.0.1', budget, burst: 1 };
+  const scenario = new OverloadScenario({ capacity: 1, source, service: { path: '/{id}', once: true } });
+  await scenario.run(5);
+  return scenario;
+}
+
+const call = (client: Client) => void client.request(LOADED, { params }).catch(() => {});
+
+test("a source's budget bounds the runs of equal calls", async () => {
+  const scenario = await start('12/1m');
+  const client = scenario.connect();
+  for (let count = 0; count < 600; count++) scenario.world.later(100 * count, () => call(client));
+  await scenario.run(60);
+  const { length } = scenario.requested;
+  assert.ok(length >= 6 && length <= 13, `${length} requests`);
+});
+
+test('a caller and a refetch get a request of their own beside that of a subscriber', async () => {
+  for (const read of [call, (client: Client) => latestOf(client, LOADED, params, {}, true)]) {
+    const scenario = await start('600/1m');
+    scenario.slowdown = 10;
+    scenario.connect().subscribe(LOADED, { params });
+    await scenario.run(2);
+    read(scenario.connect());
+    await scenario.run(2);
+    assert.deepEqual(scenario.requested, ['same', 'same']);
+  }
+});
+
+test('after an invalidation, a key does not rejoin the earlier run', async () => {
+  for (const scope of [{}, { params }]) {
+    const scenario = await start('600/1m');
+    scenario.slowdown = 10;
+    const client = scenario.connect();
+    const counts = [];
+    for (const invalidates of [false, false, true]) {
+      if (invalidates) void client.request(0, { params: { do: 'invalidate', code: LOADED, ...scope } });
+      await scenario.run(1);
+      void client.request(LOADED, { params, execution: 'key' });
+      await scenario.run(1);
+      counts.push(scenario.requested.length);
+    }
+    assert.deepEqual(counts, [1, 1, 2]);
+  }
+});
