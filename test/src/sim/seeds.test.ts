@@ -33,10 +33,9 @@ test('a subscriber that is being disconnected gets no position beyond its droppe
 
 for (const [seed, what] of [
   [245, 'a group whose members have the same filter from different origins'],
-  [760, 'a stream that an older parallel call completes'],
+  [760, 'a run that waits for the previous one'],
   [1108, 'two quick requeues of an AMQP message'],
   [1472, 'a resume without responses that the overflow policy has replaced'],
-  [1186, 'a response from an older parallel call'],
   [1835, 'a slow subscriber that is disconnected during a shutdown'],
   [1932, 'an answer that exceeds the outbox'],
   [2045, 'a response between two processes that a shutdown disconnects together'],

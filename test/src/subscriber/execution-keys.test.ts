@@ -8,9 +8,9 @@ import { traceOf } from '../support/traces.js';
 
 for (const [where, start] of topologies) {
   for (const [kind, service, expected] of [
-    ['undeclared calls share a run only with equal keys', {}, [0, 0, 1, 2]],
-    ['declared calls share a run only with equal keys', { serves: 'calls', deadline: '1m' }, [0, 0, 1, 2]],
-    ['a cache ignores execution keys', { cache: '1m' }, [0, 0, 0, 0]],
+    ['undeclared calls join a run only with its key', {}, [0, 0, 1, 2, 0, 0, 1, 3]],
+    ['declared calls join a run only with its key', { serves: 'calls', deadline: '1m' }, [0, 0, 1, 2, 0, 0, 1, 3]],
+    ['a cache ignores execution keys', { cache: '1m' }, [0, 0, 0, 0, 0, 0, 0, 0]],
   ] as const) {
     test(`${kind} ${where}`, async () => {
       const topology = await start(service);
@@ -24,7 +24,7 @@ for (const [where, start] of topologies) {
       }
       for (const [index, run] of runs.entries()) run.respond(index, { final: true });
       await topology.advance(1000);
-      assert.deepEqual(await Promise.all(answers), [...expected, ...expected]);
+      assert.deepEqual(await Promise.all(answers), expected);
     });
   }
 }

@@ -157,7 +157,7 @@ test('identical requests from two clients share one upstream subscription (rule 
   const { dispatcher, dial, running } = await bench({});
   const clients = [new Client(dial()), new Client(dial())];
   await dispatcher.settle();
-  const answers = clients.map((client) => client.request(1, { params: { id: 7 } }));
+  const answers = clients.map((client) => client.request(1, { params: { id: 7 }, execution: 'same' }));
   await dispatcher.settle();
   assert.equal(running.size, 1);
   for (const request of running) request.respond({ found: true }, { final: true });

@@ -112,27 +112,6 @@ test('invalidate refuses an unknown service and one without a cache, and is audi
   assert.deepEqual([action, target, result], ['invalidate', `${CODE} params {"id":7}`, 'PARAMS_INVALID']);
 });
 
-test('a call that is kept for later callers ends with an invalidation', async () => {
-  const topology = await standalone({ cache: '1m' });
-  const requests = await topology.provide(() => new Promise(() => {}));
-  for (const timeoutMs of [1000, 1000, 5000]) {
-    topology
-      .client()
-      .request(CODE, { timeoutMs })
-      .catch(() => {});
-    await topology.advance(600);
-  }
-  assert.deepEqual(
-    requests.map(({ over }) => over),
-    [false, false],
-  );
-  await invalidate(topology);
-  assert.deepEqual(
-    requests.map(({ over }) => over),
-    [true, false],
-  );
-});
-
 test('a request gets a new call even if its client has not heard of the invalidation yet', async () => {
   const topology = await standalone({ cache: '1m' });
   const requests = await topology.provide();

@@ -4,6 +4,7 @@ import { Provider, type Subscription } from '@trunkline/publisher/core';
 import { SeededRandom } from '../../support/memory-link.js';
 import { CENTRE, CODE, standalone } from '../../support/topologies.js';
 
+/** One request may take half of it, which is one run. */
 const CONCURRENCY = 3;
 const variants = [
   {},

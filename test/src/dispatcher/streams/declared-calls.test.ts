@@ -13,8 +13,8 @@ const handlers = {
   'has reported progress': (run: Subscription) => void run.respond('progress'),
 };
 
-const call = (client: Client, id = 0, timeoutMs = 2000, code = CODE): Promise<string> =>
-  client.request(code, { params: { id }, timeoutMs }).then(
+const call = (client: Client, id = 0, timeoutMs = 2000, code = CODE, execution?: string): Promise<string> =>
+  client.request(code, { params: { id }, timeoutMs, execution }).then(
     (message) => message.text(),
     (error) => error.code,
   );
@@ -24,14 +24,14 @@ const matching = (lines: string[], pattern: RegExp) => lines.filter((line) => pa
 
 for (const [where, start] of topologies) {
   for (const [state, handler] of Object.entries(handlers)) {
-    test(`retries join a run that ${state}, ${where}`, async () => {
+    test(`retries with one key join a run that ${state}, ${where}`, async () => {
       const { provide, client, advance } = await start(CALLS);
       const [runs, caller] = [await provide(handler), client()];
       for (const pause of [3000, 1000, 1500, 1500, 5000]) {
-        void call(caller);
+        void call(caller, 0, 2000, CODE, 'key');
         await advance(pause);
       }
-      const last = call(caller);
+      const last = call(caller, 0, 2000, CODE, 'key');
       await advance(500);
       answer(runs[0]);
       await advance(2000);
@@ -198,17 +198,6 @@ test('a shutdown waits for an accepted run without callers', async () => {
   await stopped;
 });
 
-test('the cancellation of a kept undeclared call is logged once a minute, with the remedy', async () => {
-  const { system, provide, client, advance } = await standalone({});
-  await provide(silent);
-  const caller = client();
-  for (let second = 0; second < 30; second++) {
-    void call(caller);
-    await advance(1020);
-  }
-  assert.equal(matching(system.warnings, /"serves": "calls" and a "deadline"/), 1);
-});
-
 for (const [state, handler] of Object.entries(handlers)) {
   const expected = Number(state === 'has accepted');
   test(`timeouts at a handler that ${state} log ${expected ? 'one' : 'no'} hint at provideCall`, async () => {
@@ -221,31 +210,3 @@ for (const [state, handler] of Object.entries(handlers)) {
     }
   });
 }
-
-for (const [state, handler] of Object.entries(handlers)) {
-  test(`an undeclared call that ${state} is logged when it is cancelled for its only caller`, async () => {
-    for (const options of [{}, CALLS]) {
-      const { system, provide, client, advance } = await standalone(options);
-      await provide(handler);
-      const caller = client();
-      for (let attempt = 0; attempt < 3; attempt++) {
-        void call(caller);
-        await advance(3000);
-        assert.equal(matching(system.warnings, /"serves": "calls" and a "deadline"/), options === CALLS ? 0 : 1);
-      }
-    }
-  });
-}
-
-test('an undeclared call that ends for another caller, and a cancelled subscription, are not logged', async () => {
-  const { system, provide, client, advance } = await standalone({});
-  const runs = await provide(silent);
-  for (const timeoutMs of [2000, 20_000]) void call(client(), 0, timeoutMs);
-  await advance(100);
-  const subscription = client().subscribe(CODE, { params: { id: 1 } });
-  await advance(3000);
-  answer(runs[0]);
-  await subscription.close();
-  await advance(3000);
-  assert.equal(matching(system.warnings, /was cancelled/), 0);
-});

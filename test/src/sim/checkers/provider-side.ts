@@ -110,11 +110,8 @@ export class Linger extends Checker {
       const left = stream.members > 0 ? undefined : this.left(stream);
       known.set(stream, left);
       if (left === undefined) continue;
-      // A detached call continues for the callers of later ones (PROTOCOL.md §32).
-      const isAwaited = ({ code, params, members }: Stream) =>
-        code === stream.code && params === stream.params && members > 0;
-      if (stream.isDetached && streams.some(isAwaited)) continue;
-      const { at, linger } = left;
+      const { at } = left;
+      const linger = Math.max(left.linger, left.resendTime);
       const wait = now - Math.max(at, this.sim.awakeSince);
       // When many streams end at once, the bulk task queue delays some of them.
       const due = core.bulkTasks.behind || (linger > 0 && wait <= linger + 1);
@@ -130,14 +127,15 @@ export class Linger extends Checker {
     const before = this.known.get(stream);
     // Compare the join counts, because a subscriber can join and leave within one step.
     if (before?.joins === joins) return before;
-    return { at: this.sim.world.stepBegan, linger: stream.service.definition.linger, joins };
+    const resendTime = stream.run?.resendTime(RESEND_WAIT) ?? 0;
+    return { at: this.sim.world.stepBegan, linger: lingerOf(stream), resendTime, joins };
   }
 
   private gone(stream: Stream, left: Left | undefined): void {
     // A stream that no provider has accepted does not linger.
     if (this.sim.ledgers.of(stream).ended || stream.status === 'pending') return;
     const { now, stepBegan } = this.sim.world;
-    const { at, linger } = left ?? { at: stepBegan, linger: stream.service.definition.linger };
+    const { at, linger } = left ?? { at: stepBegan, linger: lingerOf(stream) };
     this.check(
       now - at >= linger,
       () => `${stream.code}: closed ${now - at} ms after the last subscriber left, linger ${linger}`,
@@ -145,8 +143,15 @@ export class Linger extends Checker {
   }
 }
 
+/** Time for which a run waits for the resend of a lost caller, in ms (M-186). */
+const RESEND_WAIT = 10_000;
+
+/** No subscriber can return to a detached run. */
+const lingerOf = ({ service, run, isDetached }: Stream): number => (run && isDetached ? 0 : service.definition.linger);
+
 interface Left {
   readonly at: number;
+  readonly resendTime: number;
   readonly linger: number;
   /** Number of joins on the stream up to that time. */
   readonly joins: number;

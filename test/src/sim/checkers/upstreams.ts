@@ -27,7 +27,8 @@ export class OneUpstream extends Checker {
       for (const { provider } of upstreams) {
         this.check(provider.up, () => `${stream.code}: upstream at ${provider.label}, which is down`);
       }
-      if (upstreams.length > 0) continue;
+      // The next run of a call waits for the previous one (M-184).
+      if (upstreams.length > 0 || stream.run?.isWaiting) continue;
       this.check(service.candidates(stream.code).length === 0, () => `${stream.code}: no upstream`);
     }
   }

@@ -2,11 +2,11 @@ import { LoadPhase, OFFSET, payload, Timers, Type } from '@trunkline/proto/inter
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
 import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';
+import { NextRuns } from '../../../../dispatcher/dist/streams/answers/next-run.js';
 import { KeyRemovals } from '../../../../dispatcher/dist/streams/delivery/key-removals.js';
 import { StreamMember } from '../../../../dispatcher/dist/streams/delivery/member.js';
 import { VisibleKeys } from '../../../../dispatcher/dist/streams/delivery/visible-keys.js';
 import { Leftovers } from '../../../../dispatcher/dist/streams/linger.js';
-import { Registry } from '../../../../dispatcher/dist/streams/registry.js';
 import { Completeness } from '../../../../dispatcher/dist/streams/retained/completeness.js';
 import { History } from '../../../../dispatcher/dist/streams/retained/history.js';
 import { Load } from '../../../../dispatcher/dist/streams/retained/load.js';
@@ -90,7 +90,9 @@ export const streamCanaries: readonly Canary[] = [
   canary('tables', 'a gap leaves the retained keys as they are', () =>
     patch(Completeness, 'lost', (_self, _original, [, report]) => (report as () => void)()),
   ),
-  canary('answers', 'callers keep joining a hung call', () => patch(Registry, 'detach', ignore)),
+  canary('answers', 'callers keep joining a hung call', () =>
+    patch(NextRuns, 'choose', (_self, _choose, args) => args.at(-1)),
+  ),
   canary('tables', 'a live table ignores gaps', () =>
     patch(SubscriptionEntry, 'gap', (self, original, args) => (self.isTable ? undefined : original(...args))),
   ),

@@ -178,18 +178,19 @@ export class StreamSimulation {
     await this.wait(world.dice.pick([0, 500]));
   }
 
-  /** One call hangs while callers overlap. Those that come after the first has timed out must be answered. */
+  /** One call hangs while callers overlap. Those that come after its start must be answered, unless a cache lets them join it. */
   private async hungCall(): Promise<void> {
     const { world, model, sources } = this;
     world.trace('hung call');
     const users = [this.connect(undefined, 'user'), this.connect(undefined, 'user')];
     await this.wait(PROPAGATION);
     sources.hangsNextCall = true;
-    const recoveredAt = world.now + CALLER_PATIENCE + PROPAGATION;
+    const isCached = this.deployment.tiers.some(({ cache }) => cache > 0);
+    const recoveredAt = isCached ? Number.POSITIVE_INFINITY : world.now + PROPAGATION;
     for (let count = 0; count < 12; count++) {
       const isLate = world.now > recoveredAt;
       world.dice.pick(users).application.request('hung', CALLER_PATIENCE, () => {
-        if (isLate) world.fail(violation('answers', 'a caller has joined a call that had outlasted another'));
+        if (isLate) world.fail(violation('answers', 'a caller has joined a hung run'));
         else model.count('callers of a hung call');
       });
       await this.wait(CALLER_PATIENCE / 4);

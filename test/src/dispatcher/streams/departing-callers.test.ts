@@ -16,13 +16,13 @@ for (const [where, start] of topologies) {
     ['one client', true],
     ['several clients', false],
   ] as const) {
-    test(`later callers of ${who} do not join a call that has outlasted a caller ${where}`, async () => {
+    test(`later callers of ${who} do not join a call that hangs ${where}`, async () => {
       const { provide, client, advance } = await start({});
       let calls = 0;
       const runs = await provide(() => (++calls === 1 ? never : 'new'));
       const shared = client();
       const caller = () => (isShared ? shared : client());
-      const early = [call(caller(), 2000), call(caller(), 60_000)];
+      const early = [call(shared, 2000), call(shared, 60_000)];
       await advance(2500);
       const late = call(caller(), 2000);
       await advance(1000);
@@ -45,20 +45,6 @@ for (const [where, start] of topologies) {
     assert.deepEqual([await result, runs.length], ['TIMEOUT', 1]);
   });
 
-  test(`a timeout at the provider's dispatcher detaches the call for all callers ${where}`, async () => {
-    const { provide, client, nearClient, advance } = await start({});
-    let calls = 0;
-    await provide(() => (++calls === 1 ? never : 'new'));
-    const far = client();
-    void call(far, 60_000);
-    await advance(500);
-    const results = [call(nearClient(), 1500)];
-    await advance(2000);
-    results.push(call(far, 2000));
-    await advance(2500);
-    assert.deepEqual(await Promise.all(results), ['TIMEOUT', 'new']);
-  });
-
   test(`subscribers that have joined a call end up on one stream ${where}`, async () => {
     const { provide, client, nearClient, advance } = await start({});
     const runs = await provide(() => never);
@@ -72,27 +58,8 @@ for (const [where, start] of topologies) {
     assert.equal(runs.filter(({ over }) => !over).length, 1);
   });
 
-  test(`callers that give up restart a shared call only when it has run for 10 s ${where}`, async () => {
-    const { provide, client, nearClient, advance } = await start({});
-    const runs = await provide(() => never);
-    const shared = client();
-    void call(shared, 60_000);
-    void call(nearClient(), 60_000);
-    const giveUp = async (caller: Client) => {
-      const controller = new AbortController();
-      caller.request(CODE, { signal: controller.signal }).catch(() => {});
-      await advance(2000);
-      controller.abort();
-      await advance(100);
-    };
-    for (const caller of [shared, client(), nearClient(), client()]) await giveUp(caller);
-    assert.equal(runs.length, 1);
-    for (const caller of [client(), client()]) await giveUp(caller);
-    assert.equal(runs.length, 2);
-  });
-
-  test(`the answer of a slow detached call serves the later callers ${where}`, async () => {
-    const { provide, client, advance } = await start({ cache: '1m' });
+  test(`the answer of a slow cached call serves the callers after one that has timed out ${where}`, async () => {
+    const { provide, client, advance } = await start({ cache: '1m', deadline: '1m' });
     const runs = await provide(() => never);
     const results = [call(client(), 1000), call(client(), 60_000)];
     await advance(1500);
@@ -100,7 +67,7 @@ for (const [where, start] of topologies) {
     await advance(500);
     runs[0]!.respond('slow', { final: true });
     await advance(6000);
-    assert.deepEqual([await Promise.all(results), runs[1]!.over], [['TIMEOUT', 'slow', 'slow'], true]);
+    assert.deepEqual([await Promise.all(results), runs.length], [['TIMEOUT', 'slow', 'slow'], 1]);
   });
 
   test(`a caller that times out on an endless stream does not split it ${where}`, async () => {
@@ -116,21 +83,19 @@ for (const [where, start] of topologies) {
   });
 }
 
-test('a caller that aborts early leaves the call to be shared', async () => {
+test('a caller that aborts leaves its run to the other callers', async () => {
   const { provide, client, advance } = await standalone({});
-  const runs = await provide(() => never);
   const controller = new AbortController();
   const aborted = assert.rejects(client().request(CODE, { signal: controller.signal }), { code: 'ABORTED' });
-  const results = [call(client(), 5000)];
+  const result = call(client(), 10_000);
   await advance(100);
+  const runs = await provide(() => never);
   controller.abort();
-  await advance(100);
-  results.push(call(client(), 5000));
   await advance(100);
   runs[0]!.respond('shared', { final: true });
   await advance(100);
   await aborted;
-  assert.deepEqual([await Promise.all(results), runs.length], [['shared', 'shared'], 1]);
+  assert.deepEqual([await result, runs.length], ['shared', 1]);
 });
 
 test('a generator that hangs after its caller has left does not block later calls', async () => {
@@ -152,21 +117,6 @@ test('a generator that hangs after its caller has left does not block later call
   }
   await aborted;
   assert.deepEqual(await Promise.all(results), ['new', 'new']);
-});
-
-test('the answer of a detached call does not replace the newer one in the cache', async () => {
-  const { provide, client, advance } = await standalone({ cache: '1m' });
-  let calls = 0;
-  const runs = await provide(() => (++calls === 1 ? never : 'new'));
-  const results = [call(client(), 1000), call(client(), 60_000)];
-  await advance(1500);
-  results.push(call(client(), 1000));
-  await advance(100);
-  runs[0]!.respond('old', { final: true });
-  await advance(100);
-  results.push(call(client(), 1000));
-  await advance(100);
-  assert.deepEqual(await Promise.all(results), ['TIMEOUT', 'old', 'new', 'new']);
 });
 
 for (const service of [{}, { cache: '1m' }]) {
