@@ -195,19 +195,6 @@ test('a request that crosses the stop is answered, and queued requests move', as
   assert.equal(system.answers.get('first'), 'old');
 });
 
-test('a stop waits for a call that is kept for later callers', async () => {
-  const system = await single({ deadline: '1m' });
-  const old = await system.start('old');
-  system.call('slow', 6000, 'plain', 2000);
-  await system.advance(1000);
-  system.call('slow', 6000, 'plain', 2000);
-  void old.stop();
-  await system.advance(1500);
-  system.call('slow', 6000);
-  await system.advance(4000);
-  assert.deepEqual([system.answers.get('slow'), old.state], ['old', 'closed']);
-});
-
 test('neither an unanswered subscription nor a run past its deadline delays a stop', async () => {
   for (const options of [{}, { ...DECLARED, deadline: '1s' }]) {
     const system = await single(options);

@@ -61,6 +61,7 @@ export class RelayedRuns {
   private readonly runs = new Map<number, { readonly origin: string; readonly numbering: Numbering }>();
 
   closed(stream: Stream): void {
+    if (runsBeside(stream)) return;
     const { answerLog: log } = stream;
     if (log?.origin === undefined || !log.isWhole || stream.isDetached || stream.needsRemovals) {
       // In a cluster, this stream may have used the numbers with which the remembered run would continue.
@@ -73,6 +74,7 @@ export class RelayedRuns {
 
   /** Called when a pending stream is about to receive an upstream run from its beginning. */
   joined(stream: Stream, origin: string): void {
+    if (runsBeside(stream)) return;
     const key = keyOf(stream);
     const run = this.runs.get(key);
     // Only one stream at a time may continue a numbering.
@@ -80,5 +82,9 @@ export class RelayedRuns {
     if (run?.origin === origin && !stream.hasBegun && !stream.needsRemovals) restoreNumbering(stream, run.numbering);
   }
 }
+
+/** Whether the stream runs beside that of the subscribers, whose numbering it must neither take nor replace. */
+const runsBeside = ({ run, hasOnlyCallers, isDetached }: Stream): boolean =>
+  hasOnlyCallers || (run !== undefined && isDetached);
 
 const keyOf = ({ code, params }: Stream): number => hashOf(`${code} ${params}`);

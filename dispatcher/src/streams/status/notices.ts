@@ -163,17 +163,23 @@ const hasRelay = ({ lanes }: Stream): boolean =>
  */
 export function missingOf(stream: Stream, last: Missing): Missing {
   if (stream.status !== 'pending' || stream.members === 0) return '';
-  if (stream.run?.isWaiting) return last === '' ? '' : 'TIMEOUT';
-  if (stream.upstreams.every((upstream) => lacksProvider(stream, upstream, last))) return 'NOT_PROVIDED';
+  if (lacksProviders(stream, last)) return 'NOT_PROVIDED';
   return last === '' && overdueOf(stream) === undefined ? '' : 'TIMEOUT';
 }
 
 /** Like `missingOf`. DISCONNECTED means that no handler has the request, because a provider is unresponsive. */
 function missingForRelays(stream: Stream, last: Missing): Missing {
   const missing = missingOf(stream, last);
-  if (missing === 'NOT_PROVIDED' || stream.status !== 'pending' || stream.run?.isWaiting) return missing;
+  if (missing === 'NOT_PROVIDED' || stream.status !== 'pending') return missing;
+  if (stream.run?.isWaiting) return isUnreachable(stream) ? 'DISCONNECTED' : missing;
   const isHeld = ({ isUnserved, state, provider }: Upstream) => isUnserved || (state === 'queued' && provider.busy);
   return stream.upstreams.every(isHeld) ? 'DISCONNECTED' : missing;
+}
+
+/** Whether a run that waits would only be queued at an unresponsive provider. */
+function isUnreachable({ service, code }: Stream): boolean {
+  const providers = service.candidates(code);
+  return providers.length > 0 && providers.every(({ busy }) => busy);
 }
 
 /** Whether the request is pending because no provider is available. Must agree with the notices sent to relays. */
@@ -184,9 +190,17 @@ export function isUnhandled(stream: Stream): boolean {
 
 /** Like a `missing` of NOT_PROVIDED, but also for a stream that has lost its provider or its last subscriber. */
 export const hasNoProvider = (stream: Stream): boolean =>
-  stream.status !== 'live' &&
-  stream.run?.isWaiting !== true &&
-  stream.upstreams.every((upstream) => lacksProvider(stream, upstream, stream.state.lastNotice));
+  stream.status !== 'live' && lacksProviders(stream, stream.state.lastNotice);
+
+function lacksProviders(stream: Stream, last: Missing): boolean {
+  const { run, service, upstreams } = stream;
+  if (run?.isWaiting !== true) return upstreams.every((upstream) => lacksProvider(stream, upstream, last));
+  // A run that waits has asked no provider, so it reports what the earlier runs have found.
+  const earlier = service.owner.nextRuns.before(stream);
+  return (
+    earlier.length > 0 && earlier.every((each) => (each.served ? hasNoProvider(each) : service.unserved.has(each)))
+  );
+}
 
 function lacksProvider({ service: { placement }, code }: Stream, upstream: Upstream, last: Missing): boolean {
   const notice = upstream.provider.relay?.noticeOf(upstream) ?? '';

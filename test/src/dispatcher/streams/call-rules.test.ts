@@ -41,8 +41,10 @@ for (const [service, readers, expected] of TABLE) {
   test(`the call rules for ${readers} of a service that is ${service}`, async () => {
     const { system, provide, client, advance } = await standalone({ linger: '10s', ...SERVICES[service] });
     await provide((subscription) => void subscription.live());
-    const subscription = readers === 'a caller' ? undefined : client().subscribe(CODE);
+    // A subscriber joins the run of a caller, but not the other way round.
     if (readers === 'a caller' || readers === 'a caller and a subscriber') void client().request(CODE);
+    await advance(10);
+    const subscription = readers === 'a caller' ? undefined : client().subscribe(CODE);
     await advance(10);
     if (readers === 'no reader') subscription!.close();
     await advance(10);

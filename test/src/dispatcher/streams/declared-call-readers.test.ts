@@ -45,9 +45,11 @@ for (const [where, start] of topologies) {
       const second = subscribe(late);
       await advance(5000);
       runs[0]!.respond(3, { final: true });
+      runs[1]?.respond('next', { final: true });
       await advance(60_000);
       const all = `${expected},end COMPLETED`;
-      assert.deepEqual([first(), second(), value(), (await call).text(), runs.length], [all, all, 'ended 3', '3', 1]);
+      assert.deepEqual([first(), second(), value()], [all, all, 'ended 3']);
+      assert.deepEqual([(await call).text(), runs.length], 'cache' in options ? ['3', 1] : ['next', 2]);
     });
 
     test(`a subscriber that starts the run gets no gap with ${JSON.stringify(options)}, ${where}`, async () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { payload, Type } from '@trunkline/proto/internal';
+import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { type Handler, Provider, type Subscription as Run } from '@trunkline/publisher/core';
 import { markAsCall } from '@trunkline/publisher/internal';
 import { Client } from '@trunkline/subscriber/core';
@@ -437,4 +437,36 @@ test('a client that adds a caller to a sent request is told to give it a request
     peer.take('DETACH').map(({ line }) => line),
     [1],
   );
+});
+
+test('the call of a 1.5.0 edge, which subscribers may share, gets the next run only of a known call', async () => {
+  for (const [service, expected] of [
+    [{}, 1],
+    [CALLS, 2],
+  ] as const) {
+    const { system, provide, nearClient, advance } = await standalone(service);
+    const runs = await provide(silent);
+    void call(nearClient());
+    const edge = await system.peer(CENTRE);
+    edge.session.send({ type: Type.ROUTES });
+    edge.session.send({ type: Type.REQUEST, code: CODE }, payload.request.encode({ request: 1, call: true }));
+    await advance(3000);
+    runs.at(-1)!.respond('tick');
+    await advance(100);
+    assert.deepEqual([runs.length, edge.take('RESPONSE').length], [expected, 1]);
+  }
+});
+
+test('the fields that select a run survive both encoders and decoders', () => {
+  const fields = { call: true, nextRun: true, stream: Uint8Array.of(1, 2, 3) };
+  const terms = { filter: '', returnHandler: '', group: '', rate: 0, overflow: '' };
+  const start = { from: 0, sequence: 0, epoch: new Uint8Array(0) };
+  for (const each of [fields, { ...fields, refetch: true }]) {
+    const { bytes, length } = payload.writeRequest(1, '', { ...terms, ...each }, start);
+    for (const body of [bytes.slice(0, length), payload.request.encode({ request: 1, start, ...each })]) {
+      const read = payload.readPayload(payload.keyedRequest, singleMessage({ type: Type.REQUEST }, body), 0);
+      for (const { call, nextRun, refetch, stream } of [read, payload.request.decode(body)])
+        assert.deepEqual({ call, nextRun, stream: Uint8Array.from(stream!), ...(refetch && { refetch }) }, each);
+    }
+  }
 });

@@ -170,7 +170,7 @@ export class NothingLeft extends Checker {
       this.check(stream.members === count, () => `${stream.code}: ${count} members, counted ${stream.members}`);
       const orphan = stream.service.unserved.has(stream);
       this.check(
-        orphan === (stream.upstreams.length === 0),
+        orphan === (stream.upstreams.length === 0 && stream.run?.isWaiting !== true),
         () => `${stream.code}: orphan ${orphan}, ${stream.upstreams.length} upstreams`,
       );
     }

@@ -54,8 +54,8 @@ test('the content type of a provider is passed on only if it is valid, and never
   }
 });
 
-test('request returns the final response, and equal requests share one call', async (t) => {
-  const site = await Site.start(t, [{ code: 1 }]);
+test('request returns the final response, and equal params share a cached call', async (t) => {
+  const site = await Site.start(t, [{ code: 1, cache: '1m', deadline: '1m' }]);
   const answers = [
     site.post('/services/1/request', '\uFEFF{ "b": 1.0, "a": "x" }'),
     site.post('/services/1/request', '{"a":"x","b":1}', 'application/octet-stream'),
