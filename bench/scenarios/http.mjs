@@ -18,7 +18,7 @@ const [VALUES, ANSWERS] = [1, 2];
 const params = { properties: { city: { type: 'string' } }, required: ['city'] };
 const services = [
   { code: VALUES, name: 'weather', params, keep: 'last' },
-  { code: ANSWERS, name: 'lookup', params, cache: '1h' },
+  { code: ANSWERS, name: 'lookup', params, cache: '1h', deadline: '1h' },
 ];
 
 /** Returns an `access` section in which a user sees only the values with its own tag, and a token of such a user. */

@@ -332,7 +332,8 @@ async def test_a_request_ignores_an_empty_tombstone_after_a_response(address, n)
 
 @in_loop
 async def test_a_cached_answer_resumes_after_a_position(start_dispatcher):
-    async with trunkline.connect(start_dispatcher(services=[{"code": 1, "cache": "1m"}]).address) as client:
+    service = {"code": 1, "cache": "1m", "deadline": "1h"}
+    async with trunkline.connect(start_dispatcher(services=[service]).address) as client:
 
         @client.provide(1)
         async def answer():
@@ -348,7 +349,7 @@ async def test_a_cached_answer_resumes_after_a_position(start_dispatcher):
 
 @in_loop
 async def test_an_answer_without_its_beginning_has_a_gap_before_its_error(start_dispatcher):
-    service = {"code": 1, "keep": "last", "cache": "1m", "limits": {"maxKept": 1024}}
+    service = {"code": 1, "keep": "last", "cache": "1m", "deadline": "1h", "limits": {"maxKept": 1024}}
     async with trunkline.connect(start_dispatcher(services=[service]).address) as client:
         has_joined = asyncio.Event()
 

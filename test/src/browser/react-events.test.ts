@@ -50,7 +50,7 @@ test('useEvents', requires('chromium'), async (t) => {
     [
       { code: 1, push: true, params: { properties: { room: { type: 'integer' } } }, keep: { ring: 4 } },
       { code: 2 },
-      { code: 4, cache: '1m', linger: '1m' },
+      { code: 4, cache: '1m', deadline: '1h', linger: '1m' },
     ],
     {
       access: { roles, tokens: [namedToken('feed')], jwt: { secret: SECRET, defaultRole: 'user' } },

@@ -9,7 +9,11 @@ import { trunklineInProcess } from '../support/in-process-command.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 
-const services = [{ code: '10-11', cache: '1h' }, { code: 20 }, { code: 30, kind: 'queue', storage: 'memory' }];
+const services = [
+  { code: '10-11', cache: '1h', deadline: '1h' },
+  { code: 20 },
+  { code: 30, kind: 'queue', storage: 'memory' },
+];
 
 /** Starts a dispatcher that has cached three answers of code 10 and two of code 11. */
 async function startWithAnswers(t: Parameters<typeof InProcessDaemon.start>[0]): Promise<InProcessDaemon> {

@@ -29,7 +29,7 @@ async function start(t: TestContext, more: object = {}, drain = '1s') {
       drain,
       services: [
         { code: PUSHED, ...pushedService, keep: 'last' },
-        { code: CACHED, cache: '1h' },
+        { code: CACHED, cache: '1h', deadline: '1h' },
         { code: QUEUE, kind: 'queue' },
       ],
       cluster: { name: 'test', node: name, nats: [nats.url], home: 'a', ...cluster, ...more },

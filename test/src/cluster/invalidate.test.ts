@@ -10,7 +10,7 @@ import { until } from '../support/wait.js';
 test('invalidate reaches every node, and names those that did not confirm', requires('nats-server'), async (t) => {
   await using system = await ProcessCluster.start({
     cluster: { home: 'b' },
-    more: { services: [{ code: 41, cache: '1h' }] },
+    more: { services: [{ code: 41, cache: '1h', deadline: '1h' }] },
   });
   const [a, b, c] = [system.node('a'), system.node('b'), system.node('c')];
   let version = 'old';

@@ -164,7 +164,7 @@ export class Scene {
         { code: RETAINED, keep: { ring: 100 } },
         { code: OTHER },
         { code: KEYED, keep: 'lastPerKey', loadWait: '10m' },
-        { code: CACHED, cache: '10m' },
+        { code: CACHED, cache: '10m', deadline: '1h' },
         { code: PUSHED, push: true, params: { properties: { user: { type: 'string' } } } },
         { code: QUEUE, kind: 'queue', storage: 'memory', retry: 'immediate', ackTimeout: '10m', ...queue },
         { code: SMALL_QUEUE, kind: 'queue', storage: 'memory', maxMessages: 2 },

@@ -19,7 +19,11 @@ async function start(t: TestContext, services: object[]) {
 test('requests for many codes of one range add no series', (t) => callManyCodes(t, 2000));
 
 test('HTTP calls are counted, also from the cache, and the value of a quiet stream is no error', async (t) => {
-  const { address, text, values } = await start(t, [{ code: 1, cache: '1m' }, { code: 2 }, { code: 3, ...pushed }]);
+  const { address, text, values } = await start(t, [
+    { code: 1, cache: '1m', deadline: '1h' },
+    { code: 2 },
+    { code: 3, ...pushed },
+  ]);
   await using provider = await connectProvider(address, quiet);
   provider.provide(1, async () => 'ok');
   provider.provide(2, () => new Promise(() => {}));

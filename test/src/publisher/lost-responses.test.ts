@@ -77,7 +77,7 @@ test('a table whose initial keys exceed the buffer is never live', async () => {
 });
 
 test('an answer that fits in the buffer is whole, although its handler ends it at once', async () => {
-  const { system, provider, client } = await start({ cache: '1m' });
+  const { system, provider, client } = await start({ cache: '1m', deadline: '1h' });
   provider.provide(1, (subscription) => {
     sendRows(subscription, MANY);
     subscription.end();
@@ -88,7 +88,7 @@ test('an answer that fits in the buffer is whole, although its handler ends it a
 });
 
 test('a truncated answer ends with an error and is not cached', async () => {
-  const { system, provider, client } = await start({ cache: '1m' });
+  const { system, provider, client } = await start({ cache: '1m', deadline: '1h' });
   let calls = 0;
   provider.provide(1, (subscription) => {
     calls++;

@@ -62,7 +62,7 @@ test('the answer of provideCall can have metadata, and is always final', async (
 
 test('an empty answer is cached like any other', async () => {
   let runs = 0;
-  const { request } = await serve(() => void runs++, { cache: '1m' });
+  const { request } = await serve(() => void runs++, { cache: '1m', deadline: '1h' });
   assert.deepEqual([(await request()).json(), (await request()).json(), runs], [undefined, undefined, 1]);
 });
 

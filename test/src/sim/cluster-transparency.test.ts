@@ -188,7 +188,7 @@ const scenarios: Scenario[] = [
   },
   {
     what: 'cache answers repeated requests until the answer expires',
-    service: { cache: '2s' },
+    service: { cache: '2s', deadline: '1h' },
     async play(stage) {
       await stage.provide(() => `answer ${stage.served.length}`);
       await stage.subscribe();
@@ -204,7 +204,7 @@ const scenarios: Scenario[] = [
   },
   {
     what: 'cache replays an answer of several responses although the service retains only the last',
-    service: { cache: '2s', keep: 'last' },
+    service: { cache: '2s', deadline: '1h', keep: 'last' },
     async play(stage) {
       await stage.provide((subscription) => {
         keys('x', 'y')(subscription);

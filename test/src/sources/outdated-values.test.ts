@@ -89,7 +89,7 @@ for (const [where, start] of topologies) {
   });
 
   test(`an outdated answer is not cached ${where}`, async () => {
-    const system = await start({ cache: '1m' }, { cache: '1m' });
+    const system = await start({ cache: '1m', deadline: '1h' }, { cache: '1m' });
     const { outlet, news } = await open(system);
     outlet.setState(value('1'), 'down');
     await outlet.complete();

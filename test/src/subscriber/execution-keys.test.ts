@@ -10,7 +10,7 @@ for (const [where, start] of topologies) {
   for (const [kind, service, expected] of [
     ['undeclared calls join a run only with its key', {}, [0, 0, 1, 2, 0, 0, 1, 3]],
     ['declared calls join a run only with its key', { serves: 'calls', deadline: '1m' }, [0, 0, 1, 2, 0, 0, 1, 3]],
-    ['a cache ignores execution keys', { cache: '1m' }, [0, 0, 0, 0, 0, 0, 0, 0]],
+    ['a cache ignores execution keys', { cache: '1m', deadline: '1h' }, [0, 0, 0, 0, 0, 0, 0, 0]],
   ] as const) {
     test(`${kind} ${where}`, async () => {
       const topology = await start(service);

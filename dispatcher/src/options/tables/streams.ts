@@ -165,7 +165,7 @@ export const serviceOptions = {
     .default(false)
     .convert((retry) => (retry === true ? retryBackoff.read({}) : retry || undefined)),
   cache: durationOrZero(
-    'How long the [answer to a completed request](calls.md#caching-answers) serves equal requests. Errors are not cached. `"0s"` disables the cache.',
+    'How long the [answer to a completed request](calls.md#caching-answers) serves equal requests. Errors are not cached. A service with providers also needs a `deadline`. `"0s"` disables the cache.',
   )
     .default('0s')
     .convert(unlessZero),

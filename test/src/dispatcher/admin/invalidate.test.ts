@@ -24,7 +24,7 @@ async function ask({ client, advance }: Topology, params?: unknown): Promise<str
 }
 
 async function counting(service: object = {}): Promise<Topology> {
-  const topology = await standalone({ cache: '1m', ...service });
+  const topology = await standalone({ cache: '1m', deadline: '1h', ...service });
   let calls = 0;
   await topology.provide(() => `answer ${++calls}`);
   return topology;
@@ -57,7 +57,7 @@ for (const [scope, fields, calls] of [
   ['the service', {}, 4],
 ] as const) {
   test(`an answer in progress is delivered but not cached after an invalidation of ${scope}`, async () => {
-    const topology = await standalone({ cache: '1m' });
+    const topology = await standalone({ cache: '1m', deadline: '1h' });
     const requests = await topology.provide((request) => void request.respond('part'));
     const seen = [1, 2].map((params) => observe(topology.client().subscribe(CODE, { params })));
     await topology.advance(300);
@@ -71,7 +71,7 @@ for (const [scope, fields, calls] of [
 }
 
 test('a request after an invalidation does not join the call that began before it', async () => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   const requests = await topology.provide();
   const client = topology.client();
   const read = () => client.request(CODE).then((message) => message.text());
@@ -87,7 +87,7 @@ test('a request after an invalidation does not join the call that began before i
 });
 
 test('an answer that completes before the time slices reach its stream is removed too', async (t) => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   const requests = await topology.provide((request) => void request.respond('part'));
   await ask(topology);
   const delayed: (() => void)[] = [];
@@ -113,7 +113,7 @@ test('invalidate refuses an unknown service and one without a cache, and is audi
 });
 
 test('a request gets a new call even if its client has not heard of the invalidation yet', async () => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   const requests = await topology.provide();
   const client = topology.client();
   const reads: Promise<string>[] = [];

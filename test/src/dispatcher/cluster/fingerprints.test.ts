@@ -19,7 +19,7 @@ const file = {
   services: [
     { code: 1 },
     { code: 6, upstream: 'each' },
-    { code: 2, staleAfter: '1s', cache: '1s', retry: true, params: {}, record: 4, keep: 'lastPerKey' },
+    { code: 2, staleAfter: '1s', cache: '1s', deadline: '1h', retry: true, params: {}, record: 4, keep: 'lastPerKey' },
     { code: 3, source: { name: 'api', path: '/x', every: '1m' } },
     { code: 5, kind: 'queue', storage: 'memory', home: 'c' },
     { code: 4, kind: 'queue', maxDeliveries: 3, retry: { maxDelay: '1m' }, amqp: 'jobs' },
@@ -36,9 +36,9 @@ const hashesOf = (configuration: Configuration) => fingerprintsOf(configuration,
 
 test('an unchanged file keeps its fingerprints within a major version (see "Adding features" in CONTRIBUTING.md)', () => {
   const expected = [
-    [['a', 'b'], 'c0864904'],
-    [['a'], '654d75e4'],
-    ['a', '654d75e4'],
+    [['a', 'b'], '4157641d'],
+    [['a'], 'be929ed5'],
+    ['a', 'be929ed5'],
   ] as const;
   for (const [home, table] of expected) {
     const hashes = hashesOf(parse({ ...file, cluster: { ...file.cluster, home } }));

@@ -62,3 +62,25 @@ test('concurrency needs declared calls', () => {
   const atEdge = { code: 1, providers: [relay], concurrency: 3 };
   expectLines(linesOfServices(atEdge), [/concurrency: .*at the dispatcher to which the providers connect/]);
 });
+
+test('a cache needs a deadline, unless the service has a source or only relays', () => {
+  const cached = { code: 1, cache: '1m' };
+  const refusal = [/\$\.services\[0\]\.cache: .*add "deadline": "30s", or set "cache": "0s"/];
+  for (const options of [{}, { deadline: '0s' }, { keep: 'last' }, { providers: [relay, 'tcp://127.0.0.1:7501'] }])
+    expectLines(linesOfServices({ ...cached, ...options }), refusal);
+  for (const options of [{ deadline: '5s' }, { cache: '0s' }, { providers: [relay] }])
+    expectLines(linesOfServices({ ...cached, ...options }), []);
+  expectLines(linesOfServices({ ...cached, serves: 'calls' }), [/add "deadline"/]);
+  const sources = { api: { http: 'http://127.0.0.1:1', budget: '1/1s' } };
+  const source = { name: 'api', path: '/', once: true };
+  expectLines(linesOf({ ...minimal, sources, services: [{ ...cached, source }] }), []);
+});
+
+test('the cache and its deadline can be in the defaults', () => {
+  const linesWith = (defaults: object, service: object) =>
+    linesOf({ ...minimal, defaults, services: [{ code: 1, ...service }] });
+  expectLines(linesWith({ cache: '1m' }, {}), [/\$\.services\[0\]: with the cache of "defaults".*add "deadline"/]);
+  expectLines(linesWith({ deadline: '5s' }, { cache: '1m' }), []);
+  for (const service of [{ deadline: '5s' }, { cache: '0s' }, pushed, { kind: 'queue', storage: 'memory' }])
+    expectLines(linesWith({ cache: '1m' }, service), []);
+});

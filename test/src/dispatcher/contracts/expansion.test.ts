@@ -41,6 +41,12 @@ test('defaults do not change what a kind implies, but supply the other options',
   assert.equal(service('notices').linger, 86_400_000);
 });
 
+test('a cache that an entry adds needs a deadline, which every call has', () => {
+  const cached = (name: string, more = {}) => load({ services: [{ name, cache: '1m', ...more }] }).service(name);
+  assert.throws(() => cached('price'), /\$\.services\[0\]\.cache: .*add "deadline": "30s"/);
+  assert.deepEqual([cached('price', { deadline: '5s' }).deadline, cached('quote').deadline], [5000, 20_000]);
+});
+
 test('the settings of a definition and the options of an entry are applied', () => {
   const services = {
     ...shop,

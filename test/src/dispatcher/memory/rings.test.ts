@@ -298,7 +298,7 @@ for (const [parts, expected] of [
   [40, ['gap 0 history', '40', 'last', 'end SESSION_LOST retryable']],
 ] as const) {
   test(`a cached answer of ${parts} parts beside a shortened ring is whole or fails`, async () => {
-    const { open, memory, client, advance } = await single({ ...RING, cache: '1m' });
+    const { open, memory, client, advance } = await single({ ...RING, cache: '1m', deadline: '1h' });
     const { feed } = await open(parts);
     memory.retained.rings.shorten(LIMIT);
     const late = observe(client().subscribe(CODE, { params: 0 }));

@@ -69,7 +69,7 @@ test('a push needs "provide", and names its user as a string', async (t) => {
 
 test('an invalidation with params names the user whose answer it removes', async (t) => {
   const params = { type: 'object', properties: { page: { type: 'integer', default: 1 } }, additionalProperties: false };
-  const shop = await Shop.start(t, [{ code: 1, perUser: true, cache: '1m', params }]);
+  const shop = await Shop.start(t, [{ code: 1, perUser: true, cache: '1m', deadline: '1h', params }]);
   let runs = 0;
   (await shop.provider()).provideCall(1, () => ++runs);
   const answers = async () => [

@@ -19,7 +19,7 @@ for (const perUser of [true, false]) {
     const services = (perUser: boolean) => [
       { code: 1, perUser, keep: 'last' },
       { code: 2, perUser, keep: 'last', linger: '1m' },
-      { code: 3, perUser, cache: '1m' },
+      { code: 3, perUser, cache: '1m', deadline: '1h' },
       { code: 4, perUser, serves: 'calls', deadline: '1m' },
       { code: 5, perUser, ...pushedService, keep: 'last' },
     ];

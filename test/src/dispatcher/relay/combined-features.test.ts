@@ -95,7 +95,7 @@ test('a call does not resolve with a row of a failed run that a relay has retrie
 });
 
 test('an answer whose beginning is missing has a gap before its error', async () => {
-  const { world, watch, set, run } = await chain([{}, { keep: 'last', cache: '1m' }]);
+  const { world, watch, set, run } = await chain([{}, { keep: 'last', cache: '1m', deadline: '1h' }]);
   await watch(0);
   await set('a', 1);
   const late = await watch(1);
@@ -107,7 +107,7 @@ test('an answer whose beginning is missing has a gap before its error', async ()
 });
 
 test('an answer does not complete with a row that a resync has repeated', async () => {
-  const { world, watch, set, run, reload } = await chain([{ ...TABLE, cache: '1m' }, { keep: 'none' }]);
+  const { world, watch, set, run, reload } = await chain([{ ...TABLE, cache: '1m', deadline: '1h' }, { keep: 'none' }]);
   const lines = await watch();
   await set('a', 1);
   run().loaded();
@@ -119,11 +119,11 @@ test('an answer does not complete with a row that a resync has repeated', async 
 });
 
 test('an answer does not complete with the rows of two role filters', async () => {
-  const { world, watch, set, run, reload } = await chain([{ cache: '1m', linger: '1m' }], POSITIVE);
+  const { world, watch, set, run, reload } = await chain([{ cache: '1m', deadline: '1h', linger: '1m' }], POSITIVE);
   const lines = await watch();
   await set('a', 1);
   await set('b', 0);
-  await reload(0, { cache: '1m', linger: '1m' }, filtered('attrs.n == 0'));
+  await reload(0, { cache: '1m', deadline: '1h', linger: '1m' }, filtered('attrs.n == 0'));
   await world.advance(2000);
   run().end();
   await world.settle();

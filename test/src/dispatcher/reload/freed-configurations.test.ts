@@ -18,7 +18,7 @@ const collectGarbage = runInNewContext('gc') as () => void;
 const services = [
   { code: 1, name: 'usage', keep: 'last' },
   { code: 2, name: 'notes', ...pushed },
-  { code: 3, name: 'report', cache: '1h' },
+  { code: 3, name: 'report', cache: '1h', deadline: '1h' },
   { code: 4, name: 'jobs', kind: 'queue', storage: 'memory' },
 ];
 

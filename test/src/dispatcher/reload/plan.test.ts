@@ -102,8 +102,8 @@ test('the plan counts the streams that end or restart, and the cached answers th
   const services = [
     { code: 1, name: 'gone' },
     { code: 2, name: 'kept' },
-    { code: 3, name: 'rate', cache: '1h' },
-    { code: 4, cache: '1h' },
+    { code: 3, name: 'rate', cache: '1h', deadline: '1h' },
+    { code: 4, cache: '1h', deadline: '1h' },
   ];
   const system = await MemorySystem.start(services);
   const provider = system.provider();
@@ -127,7 +127,7 @@ test('the plan counts the streams that end or restart, and the cached answers th
   await system.advance(5000);
   assert.equal(runs, 5);
   const { effects, ended } = system.server.reload(
-    configure([{ ...services[1], keep: 'last' }, { ...services[2], cache: '2h' }, services[3]!]),
+    configure([{ ...services[1], keep: 'last' }, { ...services[2], cache: '2h', deadline: '1h' }, services[3]!]),
   );
   assert.deepEqual(effects!.map(({ text }) => text).sort(), [
     'service gone (1): 1 stream ends with SERVICE_REMOVED',

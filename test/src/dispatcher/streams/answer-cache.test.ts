@@ -16,7 +16,7 @@ function counting(): Handler {
 
 for (const [where, start] of topologies) {
   test(`an answer serves equal requests until it expires ${where}`, async () => {
-    const topology = await start({ cache: '5s' });
+    const topology = await start({ cache: '5s', deadline: '1h' });
     await topology.provide(counting());
     for (let count = 0; count < 8; count++) assert.deepEqual(await ask(topology), ['answer 1', 'end COMPLETED']);
     assert.deepEqual(await ask(topology, { params: 'other' }), ['answer 2', 'end COMPLETED']);
@@ -25,7 +25,7 @@ for (const [where, start] of topologies) {
   });
 
   test(`each subscriber's filter applies to a cached answer of several responses ${where}`, async () => {
-    const topology = await start({ cache: '1m', keep: 'last' });
+    const topology = await start({ cache: '1m', deadline: '1h', keep: 'last' });
     const requests = await topology.provide((request) => {
       for (const key of ['a', 'b']) request.respond(key, { key });
       request.end();
@@ -39,7 +39,7 @@ for (const [where, start] of topologies) {
 
 test("a role's filter applies to a cached answer", async () => {
   const roles = { guest: { subscribe: 'all', provide: 'all', filter: 'key == "public"' } };
-  const topology = await standalone({ cache: '1m' }, { access: { roles, anonymous: 'guest' } });
+  const topology = await standalone({ cache: '1m', deadline: '1h' }, { access: { roles, anonymous: 'guest' } });
   const requests = await topology.provide((request) => {
     request.respond('public', { key: 'public' });
     request.respond('secret', { key: 'secret', final: true });
@@ -57,7 +57,7 @@ const uncached: Record<string, Handler> = {
 };
 for (const [what, handler] of Object.entries(uncached)) {
   test(`${what} is not cached`, async () => {
-    const topology = await standalone({ cache: '1m', limits: { maxKept: 1000 } });
+    const topology = await standalone({ cache: '1m', deadline: '1h', limits: { maxKept: 1000 } });
     const requests = await topology.provide(handler);
     await ask(topology);
     await ask(topology);
@@ -67,15 +67,15 @@ for (const [what, handler] of Object.entries(uncached)) {
 }
 
 test('a reload empties the cache only if the service has changed', async () => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   await topology.provide(counting());
   const answerAfter = async (...services: object[]) => {
     await topology.system.reload(CENTRE, services);
     return (await ask(topology))[0];
   };
   await ask(topology);
-  assert.equal(await answerAfter({ code: CODE, cache: '1m' }, { code: 99 }), 'answer 1');
-  assert.equal(await answerAfter({ code: CODE, cache: '2m' }), 'answer 2');
+  assert.equal(await answerAfter({ code: CODE, cache: '1m', deadline: '1h' }, { code: 99 }), 'answer 1');
+  assert.equal(await answerAfter({ code: CODE, cache: '2m', deadline: '1h' }), 'answer 2');
   assert.equal(await answerAfter({ code: '1-10' }), 'answer 3');
   assert.equal(topology.system.dispatchers.get(CENTRE)!.core.memory.cache.bytes, 0);
 });
@@ -84,7 +84,7 @@ test('an answer that began before a reload added the cache is not cached', async
   const topology = await standalone({});
   const requests = await topology.provide((request) => void request.respond('first'));
   await ask(topology);
-  await topology.system.reload(CENTRE, [{ code: CODE, cache: '1m' }]);
+  await topology.system.reload(CENTRE, [{ code: CODE, cache: '1m', deadline: '1h' }]);
   requests[0]!.respond('last', { final: true });
   await topology.advance(300);
   assert.deepEqual(await ask(topology), ['first']);
@@ -92,7 +92,7 @@ test('an answer that began before a reload added the cache is not cached', async
 });
 
 test('a range forgets the answers of a code that has had its own entry', async () => {
-  const range = { code: '1-10', cache: '1m' };
+  const range = { code: '1-10', cache: '1m', deadline: '1h' };
   const topology = await standalone(range);
   await topology.provide(counting());
   await ask(topology);
@@ -103,7 +103,7 @@ test('a range forgets the answers of a code that has had its own entry', async (
 });
 
 test('answers stay within their share of the memory limit, and are released when they expire', async () => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   const { memory } = topology.system.dispatchers.get(CENTRE)!.core;
   memory.setLimit(16 * 35_000);
   const requests = await topology.provide(() => 'x'.repeat(10_000));

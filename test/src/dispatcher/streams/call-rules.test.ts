@@ -5,7 +5,7 @@ import { CENTRE, CODE, standalone } from '../../support/topologies.js';
 
 const SERVICES = {
   undeclared: {},
-  cached: { cache: '1m' },
+  cached: { cache: '1m', deadline: '1h' },
   declared: { serves: 'calls', deadline: '1m' },
   'declared and cached': { serves: 'calls', deadline: '1m', cache: '1m' },
 };

@@ -119,7 +119,7 @@ test('a generator that hangs after its caller has left does not block later call
   assert.deepEqual(await Promise.all(results), ['new', 'new']);
 });
 
-for (const service of [{}, { cache: '1m' }]) {
+for (const service of [{}, { cache: '1m', deadline: '1h' }]) {
   test(`a call fails if a role filter hides its final response, with ${JSON.stringify(service)}`, async () => {
     const roles = { guest: { subscribe: 'all', provide: 'all', filter: '!has(attrs.secret)' } };
     const { provide, client, advance } = await standalone(service, { access: { roles, anonymous: 'guest' } });

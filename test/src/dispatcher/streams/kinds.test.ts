@@ -6,7 +6,7 @@ import { CENTRE, CODE, dial, observe, standalone } from '../../support/topologie
 import { minimal, parse } from '../config/helpers.js';
 
 const OPTIONS = {
-  plain: { cache: '1m' },
+  plain: { cache: '1m', deadline: '1h' },
   value: { keep: 'last' },
   table: { keep: 'lastPerKey' },
   events: { serves: 'events' },
@@ -23,7 +23,7 @@ test('the options of a service resolve to one kind', () => {
   assert.equal(kindOf({}), 'events');
   assert.equal(kindOf({ keep: { ring: 5 } }), 'events');
   assert.equal(kindOf({ providers: [{ address: 'tcp://127.0.0.1:7599', kind: 'dispatcher' }] }), 'plain');
-  assert.equal(kindOf({ keep: { ring: 5 }, cache: '1m' }), 'plain');
+  assert.equal(kindOf({ keep: { ring: 5 }, cache: '1m', deadline: '1h' }), 'plain');
   assert.equal(kindOf({ keep: { lastPerKey: 5 } }), 'table');
   assert.equal(kindOf({}, { keep: 'last' }), 'value');
   assert.equal(kindOf({ ...OPTIONS.push, keep: 'last' }), 'push');

@@ -14,7 +14,7 @@ import {
   topologies,
 } from '../../support/topologies.js';
 
-const CACHED = { cache: '20s', linger: '10s', retry: true };
+const CACHED = { cache: '20s', deadline: '1h', linger: '10s', retry: true };
 const OUTER = 'tcp://127.0.0.1:7420';
 const FAILED = 'end SESSION_LOST retryable';
 /** Hides the responses with the key "x" from every client and relay. */
@@ -194,7 +194,7 @@ for (const [who, address] of [
 }
 
 test('a relay does not give the numbers of an interrupted repetition to another run', async () => {
-  const topology = await standalone({ cache: '1m' });
+  const topology = await standalone({ cache: '1m', deadline: '1h' });
   const { system } = topology;
   await system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)], linger: '1m' }]);
   const edge = { ...topology, client: () => new Client(system.dial(EDGE)) };

@@ -10,7 +10,7 @@ const trace = traceOf(1);
 
 for (const [where, start] of topologies) {
   test(`a handler gets the first caller's trace, and other traces share its run and answer ${where}`, async () => {
-    const topology = await start({ cache: '1m' });
+    const topology = await start({ cache: '1m', deadline: '1h' });
     const runs = await topology.provide();
     const client = topology.client();
     const answers = [];

@@ -32,7 +32,7 @@ async function begun({ provide, client, advance }: Topology) {
 
 for (const [where, start] of topologies) {
   test(`a subscriber that joins an answer midway receives all of it ${where}`, async () => {
-    const topology = await start({ cache: '1m' });
+    const topology = await start({ cache: '1m', deadline: '1h' });
     const { runs, first } = await begun(topology);
     const late = (['kept', 'live'] as const).map((start) => observe(topology.client().subscribe(CODE, { start })));
     await topology.advance(300);
@@ -43,7 +43,7 @@ for (const [where, start] of topologies) {
   });
 
   test(`an answer that is too large to replay fails only for those who join midway ${where}`, async () => {
-    const topology = await start({ cache: '1m', limits: { maxKept: 1000 } });
+    const topology = await start({ cache: '1m', deadline: '1h', limits: { maxKept: 1000 } });
     const runs = await topology.provide((request) => void request.respond('x'.repeat(2000)));
     const { system } = topology as Partial<Awaited<ReturnType<typeof standalone>>>;
     const first = observe(topology.client().subscribe(CODE));
@@ -61,7 +61,7 @@ for (const [where, start] of topologies) {
   });
 
   test(`a retry in the middle of an answer is an error, and the new run is cached ${where}`, async () => {
-    const topology = await start({ cache: '1m', retry: RETRY });
+    const topology = await start({ cache: '1m', deadline: '1h', retry: RETRY });
     const { runs, first } = await begun(topology);
     const caller = call(topology.client());
     runs[0]!.end(FAILURE);
@@ -157,7 +157,11 @@ test('results are not dropped from a full outbox until they take 16 times its si
 });
 
 test('cache hits wait for credit without using the outbox', async () => {
-  const { made, peer: first, request } = await backlog({ cache: '1m', overflow: ['disconnect'] }, 1, 100);
+  const {
+    made,
+    peer: first,
+    request,
+  } = await backlog({ cache: '1m', deadline: '1h', overflow: ['disconnect'] }, 1, 100);
   first.resume();
   const { peer, send } = await request({ receiveWindow: 65_536 });
   peer.consuming = false;
@@ -181,10 +185,10 @@ test('a line ID is not reused while its responses wait for credit', async () => 
 });
 
 test("a busy service does not evict another service's answers", async () => {
-  const { system, provide, client, advance } = await standalone({ cache: '1m' });
+  const { system, provide, client, advance } = await standalone({ cache: '1m', deadline: '1h' });
   await system.reload(
     CENTRE,
-    [CODE, 99].map((code) => ({ code, cache: '1m' })),
+    [CODE, 99].map((code) => ({ code, cache: '1m', deadline: '1h' })),
   );
   system.dispatchers.get(CENTRE)!.core.memory.setLimit(16 * 100_000);
   const quiet = await provide(() => ROW);

@@ -65,7 +65,7 @@ async function connect(address: string, options: object = {}) {
 
 for (const [what, address, options] of [
   ['a client', CENTRAL, {}],
-  ['a client of a cached service', CENTRAL, { cache: '1m' }],
+  ['a client of a cached service', CENTRAL, { cache: '1m', deadline: '1h' }],
   ['a relay', RELAY, {}],
 ] as const) {
   test(`calls are answered during and after an overload of the link to ${what}`, async (t) => {

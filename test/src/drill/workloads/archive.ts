@@ -11,7 +11,7 @@ export const archive: Workload = {
   area: 'streams',
   services: () => [
     { code: 1006, name: 'archive', keep: { ring: RING_SIZE } },
-    { code: 1007, name: 'report', cache: '1d' },
+    { code: 1007, name: 'report', cache: '1d', deadline: '15s' },
   ],
 
   provider(provider) {

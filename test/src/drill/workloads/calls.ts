@@ -17,7 +17,7 @@ export const calls: Workload = {
   area: 'streams',
   services: () => [
     { code: 1003, name: 'echo' },
-    { code: 1004, name: 'cached', cache: '2s' },
+    { code: 1004, name: 'cached', cache: '2s', deadline: '15s' },
     { code: 1005, name: 'value', keep: 'last' },
   ],
 

@@ -241,6 +241,7 @@ export function servicesOf(options: Options, providers: unknown, sendHandler = '
       sendHandler: sendHandler === 'all' ? 'failover' : sendHandler,
       keep: options.answerKeep,
       cache: `${options.cache}ms`,
+      deadline: options.cache > 0 ? '1h' : '0s',
     },
     {
       ...common,

@@ -117,7 +117,7 @@ test('request does not answer with an empty tombstone that follows a response', 
 });
 
 test('requests share an execution only if their Idempotency-Key is equal, or the service has a cache', async (t) => {
-  const site = await Site.start(t, [{ code: 1 }, { code: 21, cache: '1m' }]);
+  const site = await Site.start(t, [{ code: 1 }, { code: 21, cache: '1m', deadline: '1h' }]);
   const ask = async (code: number, key: string) =>
     (await site.post(`/services/${code}/request`, '{}', 'application/json', { 'idempotency-key': key })).text;
   const answers = Promise.all(['a', '"a"', 'b'.repeat(1000), ''].map((key) => ask(1, key)));

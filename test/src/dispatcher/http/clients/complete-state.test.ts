@@ -127,7 +127,7 @@ test('a last value is stale from a gap until the next response', async (t) => {
 });
 
 test('value waits for the last response of an answer in progress', async (t) => {
-  const site = await Site.start(t, [{ code: 1, cache: '1m' }]);
+  const site = await Site.start(t, [{ code: 1, cache: '1m', deadline: '1h' }]);
   const value = site.get('/services/1/value');
   const source = await site.source();
   source.respond('progress');
@@ -139,7 +139,7 @@ test('value waits for the last response of an answer in progress', async (t) => 
 
 for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
   test(`value does not wait for the end of an endless stream with cache and keep ${JSON.stringify(keep)}`, async (t) => {
-    const site = await Site.start(t, [{ code: 1, keep, cache: '1m', loadWait: '50ms' }]);
+    const site = await Site.start(t, [{ code: 1, keep, cache: '1m', deadline: '1h', loadWait: '50ms' }]);
     const read = async () => {
       const { text, headers } = await site.get('/services/1/value?timeout=5s');
       return `${text} ${headers['trunkline-status']}`;
@@ -156,7 +156,7 @@ for (const keep of ['last', 'lastPerKey', { ring: 10 }]) {
 }
 
 test('value awaits the end of a retained answer for loadWait', async (t) => {
-  const site = await Site.start(t, [{ code: 1, keep: 'last', cache: '1m', loadWait: '10m' }]);
+  const site = await Site.start(t, [{ code: 1, keep: 'last', cache: '1m', deadline: '1h', loadWait: '10m' }]);
   const value = site.get('/services/1/value?timeout=20s');
   const source = await site.source();
   source.respond('progress');
@@ -167,7 +167,7 @@ test('value awaits the end of a retained answer for loadWait', async (t) => {
 });
 
 test('value of a cached answer is its last response', async (t) => {
-  const site = await Site.start(t, [{ code: 20, keep: 'last', cache: '1m' }]);
+  const site = await Site.start(t, [{ code: 20, keep: 'last', cache: '1m', deadline: '1h' }]);
   site.provider.provide(20, (subscription) => {
     subscription.respond('progress');
     return 'result';

@@ -10,7 +10,7 @@ const services = [
   { code: 1, name: 'last', keep: 'last' },
   { code: 2, name: 'table', keep: 'lastPerKey' },
   { code: 3, name: 'ring', keep: { ring: 5 } },
-  { code: 4, name: 'lookup', cache: '1m' },
+  { code: 4, name: 'lookup', cache: '1m', deadline: '1h' },
 ];
 const roles = {
   feed: { provide: 'all', subscribe: 'all' },

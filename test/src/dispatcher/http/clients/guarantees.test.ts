@@ -35,7 +35,7 @@ for (const verb of ['request', 'value']) {
 }
 
 test('a stream with an incomplete answer ends with an error that is not resumed', async (t) => {
-  const site = await Site.start(t, [{ code: 20, cache: '1m' }]);
+  const site = await Site.start(t, [{ code: 20, cache: '1m', deadline: '1h' }]);
   site.provider.provide(20, (run) => void (run.respond('1') && run.gap() && run.respond('3', { final: true })));
   const { event, code, retryable, id } = linesOf((await site.get('/services/20/stream', NDJSON)).text).at(-1);
   assert.deepEqual({ event, code, retryable, id }, { event: 'end', code: 'SESSION_LOST', retryable: true, id: 'end' });

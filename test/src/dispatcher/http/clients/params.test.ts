@@ -106,8 +106,8 @@ async function startEcho(t: TestContext): Promise<Site> {
     properties: { n: { type: 'number' }, list: { type: 'array', items: { type: 'number' } }, text: {} },
   };
   const site = await Site.start(t, [
-    { code: 20, cache: '1m' },
-    { code: 21, cache: '1m', params: schema },
+    { code: 20, cache: '1m', deadline: '1h' },
+    { code: 21, cache: '1m', deadline: '1h', params: schema },
     { code: 22, kind: 'queue', storage: 'memory' },
   ]);
   site.provider.provide({ from: 20, to: 21 }, async ({ paramsBytes }) => paramsBytes);

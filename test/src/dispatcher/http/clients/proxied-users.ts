@@ -23,7 +23,7 @@ const codeOf = (kind: Kind, owner: User) => KINDS[kind] + USERS.indexOf(owner);
 
 const definitions: Record<Kind, object> = {
   call: {},
-  cached: { cache: '1h' },
+  cached: { cache: '1h', deadline: '1h' },
   value: { keep: 'last' },
   stream: {},
   push: { ...pushed, keep: 'last', linger: '1h' },

@@ -353,7 +353,7 @@ test('a kicked stream ends for good, and a shutdown delivers pending events and 
 });
 
 test('an answer whose beginning is missing has a gap before its error', async (t) => {
-  const site = await Site.start(t, [{ code: 1, keep: 'last', cache: '1m', limits: { maxKept: 1024 } }]);
+  const site = await Site.start(t, [{ code: 1, keep: 'last', cache: '1m', deadline: '1h', limits: { maxKept: 1024 } }]);
   (await site.client()).subscribe(1, {}, () => {});
   const source = await site.source();
   for (const row of ['a', 'b']) source.respond(row.repeat(1000));
@@ -366,7 +366,7 @@ test('an answer whose beginning is missing has a gap before its error', async (t
 
 for (const query of ['', '?filter=true']) {
   test(`stream${query} resumes a cached answer after its last event`, async (t) => {
-    const site = await Site.start(t, [{ code: 1, cache: '1m' }]);
+    const site = await Site.start(t, [{ code: 1, cache: '1m', deadline: '1h' }]);
     const first = await site.open(`/services/1/stream${query}`);
     const source = await site.source();
     for (const text of numbers(1, 4)) source.respond(text);

@@ -6,7 +6,7 @@ import { Site } from './site.js';
 const trace = traceOf(1);
 
 test('valid trace headers reach the handler, and do not affect the cache', async (t) => {
-  const site = await Site.start(t, [{ code: 20 }, { code: 21, cache: '1m' }]);
+  const site = await Site.start(t, [{ code: 20 }, { code: 21, cache: '1m', deadline: '1h' }]);
   site.provider.provide({ from: 20, to: 21 }, (subscription) => subscription.trace ?? {});
   const seen = async (code: number, headers: Record<string, string>) =>
     JSON.parse((await site.post(`/services/${code}/request`, '{}', undefined, headers)).text);
