@@ -77,7 +77,7 @@ export interface UseCallOptions<Value = unknown> {
   readonly enabled?: boolean;
   /** Timeout for the answer, in milliseconds. A change applies to the next call. Default: 30,000. */
   readonly timeoutMs?: number;
-  /** A key that limits sharing, as for `request`. A change applies to the next call. */
+  /** A key that rejoins a run, as for `request`. A change applies to the next call, and `refetch()` drops the key. */
   readonly execution?: string;
   /** Converts the answer to its value. Default: `message.json()`. */
   readonly decode?: (message: Message) => Value;

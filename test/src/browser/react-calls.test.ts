@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Subscription } from '@trunkline/publisher';
+import { connect as connectClient } from '@trunkline/subscriber';
 import { TrunklineProvider, useCall } from '@trunkline/subscriber/react';
 import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';
@@ -11,15 +12,15 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { startSite } from './react-site.js';
 
-/** A page whose `show(props, code, params, options)` renders the hook at once. `renders` lists all its results. */
+/** A page whose `show(props, code, params, options)` renders `hook` at once. `renders` lists all its results. */
 const probe = `
 import { Activity, StrictMode, useEffect } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
-import { keepPreviousData, TrunklineProvider, useCall, useClient } from 'trunkline/react';
+import { keepPreviousData, TrunklineProvider, useCall, useClient, useValue } from 'trunkline/react';
 
 function Probe({ args }) {
-  const result = useCall(...args);
+  const result = { useCall, useValue }[hook](...args);
   const { value, status, error, isPlaceholderData } = result;
   const state = [status, value, error?.code, isPlaceholderData && 'placeholder'].filter(Boolean).join(' ');
   if (state !== renders.at(-1)) renders.push(state);
@@ -37,7 +38,7 @@ Object.assign(globalThis, {
   reset() {
     root.unmount();
     root = createRoot(main);
-    Object.assign(globalThis, { renders: [], state: '' });
+    Object.assign(globalThis, { renders: [], state: '', hook: 'useCall' });
   },
 });`;
 
@@ -54,8 +55,12 @@ test('useCall', requires('chromium'), async (t) => {
   const [browser, { origin, target }] = await Promise.all([Browser.start(t), startSite(t, [probe])]);
   const key = new SigningKey('one');
   const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
-  const roles = { viewer: { subscribe: [1, 2] }, guest: { subscribe: [2] }, owner: { provide: 'all' } };
-  const local = await InProcessDaemon.start(t, [{ code: '1-2', serves: 'calls', deadline: '1m' }], {
+  const roles = { viewer: { subscribe: [1, 2, 3, 4] }, guest: { subscribe: [2] }, owner: { provide: 'all' } };
+  const services = [
+    { code: '1-3', serves: 'calls', deadline: '1m' },
+    { code: 4, serves: 'calls', deadline: '100ms' },
+  ];
+  const local = await InProcessDaemon.start(t, services, {
     listen: ['tcp://127.0.0.1:0', { address: 'ws://127.0.0.1:0', origins: [origin] }],
     access: { roles, jwt },
   });
@@ -68,6 +73,9 @@ test('useCall', requires('chromium'), async (t) => {
     run.respond('"progress"');
   });
   provider.provideCall(2, () => 0);
+  provider.provide({ from: 3, to: 4 }, (run) => void runs.push(run));
+  const other = await connectClient(local.address, { ...quiet, token: key.sign({ sub: 'other' }) });
+  t.after(() => other.close());
 
   const page = await browser.open(`${origin}/0`);
   const tokens = {
@@ -103,22 +111,50 @@ test('useCall', requires('chromium'), async (t) => {
     await until(() => target.open === 0, 'the previous page has left');
   });
 
-  await t.test('a component that mounts after refetch() does not join the run from before it', async () => {
-    const early = await start('show({ token: ada }, 1)');
-    const fresh = await start('refetch()');
-    await page.run('show({ token: ada }); show({ token: ada }, 1)');
+  const showKeyed = `show({ token: ada }, 3, undefined, { execution: 'fixed' })`;
+  const showValue = (mode = 'visible') => `hook = 'useValue'; show({ token: ada, mode: '${mode}' }, 3)`;
+  for (const [how, before, ...reads] of [
+    ['a useCall that mounts', 'show({ token: ada })', 'show({ token: ada }, 3)'],
+    ['refetch() of useCall', 'show({ token: ada }, 3)', 'refetch()'],
+    ['refetch() of useCall with a fixed key', showKeyed, 'refetch()'],
+    ['refetch() of useValue', showValue(), 'refetch()'],
+    ['a useValue that is shown again after refetch()', showValue(), 'refetch()', showValue('hidden'), showValue()],
+  ] as const) {
+    await t.test(`after a write, ${how} never shows the answer of an older run`, async () => {
+      const reading = other.subscribe(3, {}, () => {});
+      await until(() => runs.length === 1, 'another client has started a run');
+      await page.run(before);
+      if (before === showKeyed) await until(() => runs.length === 2, 'the key has its run');
+      if (before !== 'show({ token: ada })') await roundTrip();
+      // The write is confirmed here, so these runs have read the old row.
+      const older = [...runs];
+      for (const read of reads) await page.run(read);
+      await roundTrip();
+      for (const run of older) run.respond(1, { final: true });
+      await until(async () => {
+        for (const run of runs.slice(older.length)) if (!run.over) run.respond(2, { final: true });
+        return String(await page.run('state')).startsWith('ended');
+      }, 'the page has an answer');
+      assert.equal(await page.run('state'), 'ended 2');
+      assert.doesNotMatch(String(await page.run('renders')), /1/);
+      await reading.close();
+    });
+  }
+
+  await t.test('a fixed key rejoins its run in a new component, and a changed one calls nothing', async () => {
+    const run = await start(showKeyed);
+    await page.run(`show({ token: ada }); ${showKeyed}`);
+    await page.run(`show({ token: ada }, 3, undefined, { execution: 'b' })`);
     await roundTrip();
-    early.respond(1, { final: true });
-    await answer(fresh, 2);
+    await answer(run, 3);
+    await expect(1, 'loading', 'ended 3');
   });
 
-  await t.test('a fresh execution key gives a new component its own run, and a changed one calls nothing', async () => {
-    await start('show({ token: ada }, 1)');
-    await start(`show({ token: ada }); show({ token: ada }, 1, undefined, { execution: 'a' })`);
-    const refetched = await start('refetch()');
-    await page.run(`show({ token: ada }, 1, undefined, { execution: 'b' })`);
-    await answer(refetched, 3);
-    await expect(3, 'loading', 'ended 3');
+  await t.test('a missed deadline is the error of useValue, until refetch() repeats the call', async () => {
+    await start(`hook = 'useValue'; show({ token: ada }, 4)`);
+    await shows('ended TIMEOUT');
+    await expect(1, 'loading', 'ended TIMEOUT');
+    await start('refetch()');
   });
 
   await t.test('calls once while enabled, and shows no progress', async () => {
@@ -159,13 +195,11 @@ test('useCall', requires('chromium'), async (t) => {
     await answer(await start('refetch()'), 1);
   });
 
-  await t.test('a new token of the same user joins the run of a refetch', async () => {
+  await t.test('a new token of the same user repeats an unanswered refetch, and keeps the value', async () => {
     await answer(await start('show({ token: ada }, 1)'), 1);
-    const run = await start('refetch()');
-    await page.run('show({ token: refreshed }, 1)');
-    await roundTrip();
-    await answer(run, 2);
-    await expect(2, 'loading', 'ended 1', 'stale 1', 'ended 2');
+    await start('refetch()');
+    await answer(await start('show({ token: refreshed }, 1)'), 2);
+    await expect(3, 'loading', 'ended 1', 'stale 1', 'ended 2');
   });
 
   await t.test('another user never sees the earlier value', async () => {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, type TypedClient } from '@trunkline/subscriber/core';
-import { executionKeyOf, renewExecutionKey } from '../../../subscriber-sdk/dist/react/call-reader.js';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, standalone, topologies } from '../support/topologies.js';
 import { traceOf } from '../support/traces.js';
@@ -69,20 +68,6 @@ test('an execution key of null counts as absent', async () => {
     (await Promise.all(answers)).map((answer) => answer.json()),
     [0, 0, 0],
   );
-});
-
-test('after a refetch, the keys of useCall stay valid or invalid, and equal or distinct', async () => {
-  const caller = (await standalone({})).client();
-  const keyOf = (own: unknown) => executionKeyOf(CODE, caller, own as string);
-  const valid = [undefined, 'a', `${'k'.repeat(255)}1`, `${'k'.repeat(255)}2`];
-  assert.deepEqual(valid.map(keyOf), valid);
-  renewExecutionKey(CODE);
-  const renewed = valid.map(keyOf);
-  assert.ok(renewed.every((key) => key!.length <= 256));
-  assert.equal(new Set([...valid, ...renewed]).size, 2 * valid.length);
-  assert.deepEqual([valid.map(keyOf), keyOf(null)], [renewed, renewed[0]]);
-  const invalid = ['', 'k'.repeat(257), 42];
-  assert.deepEqual(invalid.map(keyOf), invalid);
 });
 
 test('a relay refuses a call whose key makes it too large for the upstream dispatcher', async () => {
