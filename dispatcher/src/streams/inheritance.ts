@@ -1,6 +1,9 @@
 // What a relayed service takes from its upstream dispatcher (PROTOCOL.md §48).
-import type { payload } from '@trunkline/proto/internal';
+import { type payload, TrunklineError } from '@trunkline/proto/internal';
 import { ALL_KEYS, MAX_LAST_PER_KEY } from '../options/tables/streams.js';
+import { ParamsSchema } from '../params/params-schema.js';
+import { parsed } from '../params/query-fields.js';
+import type { Rule } from '../params/rule.js';
 import { type InheritedOption, impliedKind, type Keep, type ServiceDefinition } from '../routing/service.js';
 
 export type ServiceFacts = Readonly<payload.ServiceFacts>;
@@ -22,6 +25,24 @@ function inheritedKeep(byDefault: Keep, facts: ServiceFacts): Keep {
   const reported = reportedKeep(facts);
   if (reported.mode === 'none') return facts.serves !== '' && isStateMode(byDefault.mode) ? reported : byDefault;
   return reported.mode === byDefault.mode && sizeOf(byDefault) >= sizeOf(reported) ? byDefault : reported;
+}
+
+const schemas = new WeakMap<ServiceFacts, Rule | undefined>();
+
+export function reportedSchema(facts: ServiceFacts | undefined): Rule | undefined {
+  if (!facts?.params) return undefined;
+  if (!schemas.has(facts)) schemas.set(facts, compiled(facts.params));
+  return schemas.get(facts);
+}
+
+/** A later release may use keywords that this one refuses. */
+function compiled(schema: string): Rule | undefined {
+  try {
+    return new ParamsSchema(parsed(schema)).rule;
+  } catch (error) {
+    if (error instanceof TrunklineError) return undefined;
+    throw error;
+  }
 }
 
 /** Returns the definition that applies to the codes of a relayed service for which the facts have been reported. */

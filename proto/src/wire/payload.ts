@@ -93,6 +93,7 @@ export interface ServiceFacts {
   lingerMs?: number;
   loadWaitMs?: number;
   deadlineMs?: number;
+  params?: string;
 }
 /** @internal */
 export interface Routes {
