@@ -201,6 +201,26 @@ async def test_a_table_that_has_seen_a_mark_does_not_trust_an_expired_wait(start
 
 
 @in_loop
+async def test_the_silence_of_a_source_neither_deletes_nor_confirms_an_earlier_row(start_dispatcher, tmp_path):
+    rows = tmp_path / "rows"
+    rows.write_text('{"id":"a","at":1}\n{"id":"b","at":2}\n')
+    source = {"command": ["tail", "-f", str(rows)], "key": "/id", "body": "/at"}
+    dispatcher = start_dispatcher(services=[{"code": KEYED, "source": source}])
+    async with trunkline.connect(dispatcher.address) as client, client.table(KEYED) as table:
+        await table.ready()
+        dispatcher.kill()
+        rows.write_text('{"id":"a","at":3}\n')
+        dispatcher.start()
+        await until(lambda: table.get("a") == 3)
+        assert (table.status, dict(table)) == ("stale", {"a": 3, "b": 2})
+        assert "has not sent every row again" in table.reason
+        with rows.open("a") as file:
+            file.write('{"id":"b","at":4}\n')
+        await table.ready()
+        assert dict(table) == {"a": 3, "b": 4}
+
+
+@in_loop
 async def test_a_load_message_with_an_unknown_phase_is_ignored(start_dispatcher):
     async with trunkline.connect(start_dispatcher(services=PATIENT).address) as client, client.table(KEYED) as table:
         source = Source(client, KEYED)

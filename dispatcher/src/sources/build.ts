@@ -104,8 +104,7 @@ function buildService(
   const retention = { keep: service.keep ?? keepOfSource(given), maxKept: service.limits?.maxKept };
   const own = given.name === undefined ? { name: service.name ?? String(code), directory } : { source: given.name };
   const retry = service.retry !== undefined && { retry: serviceOptions.retry.read(service.retry as boolean) ?? false };
-  const isRunning = given.name === undefined && given.every === undefined;
-  const loadWait = isRunning ? serviceOptions.loadWait.read(service.loadWait) : undefined;
+  const loadWait = given.every === undefined ? serviceOptions.loadWait.read(service.loadWait) : undefined;
   const shared = sources[given.name ?? ''];
   const saveResults = given.every !== undefined && (given.saveResults ?? shared?.saveResults);
   const maxSavedAge = saveResults && (given.maxSavedAge ?? shared?.maxSavedAge);
@@ -115,7 +114,7 @@ function buildService(
     ...own,
     retention,
     ...retry,
-    ...(loadWait !== undefined && { loadWait }),
+    ...((given.name === undefined ? loadWait !== undefined : loadWait === 0) && { loadWait }),
     ...(service.perUser && { perUser: true }),
     ...(given.once && serviceOptions.cache.read(service.cache) !== undefined && { isCached: true }),
     ...read(kind.service.options, maxSavedAge ? { ...given, maxSavedAge } : given),

@@ -40,6 +40,10 @@ MARK_WAIT = 60
 LOADING = "waiting for the provider to send the current state"
 RELOADING = "waiting for the current state"
 LOST = "responses were lost, or the dispatcher does not retain all keys"
+UNCONFIRMED = (
+    'the source has not sent every row again: if it omits deleted rows, declare its "snapshot"; '
+    'set "loadWait" to "0s" if it sends only changes'
+)
 UNDECODED = "some values cannot be decoded"
 
 
@@ -75,8 +79,8 @@ class _Feed(Stream):
         if frame.type != Type.LOAD:
             super().on_frame(frame)
         elif frame.route.sequence in (LoadPhase.COMPLETE, LoadPhase.LOADING, LoadPhase.ASSUMED) and not self.is_ended:
-            status = decode_payload(payloads.Status, frame)
-            self._state.on_load(LoadPhase(frame.route.sequence), status.reason if status else "")
+            status = decode_payload(payloads.Status, frame) or payloads.Status()
+            self._state.on_load(LoadPhase(frame.route.sequence), status.reason, status.silent)
 
     def _emit(self, event: Status | Gap | SnapshotEnd) -> None:
         if not self.is_ended:
@@ -137,6 +141,10 @@ class TableState:
         # Whether the provider has marked the end of the previous state, which a restarted dispatcher does not know.
         self._expects_mark = False
         self._mark_wait: asyncio.TimerHandle | None = None
+        # Whether only a source's wait has ended the load, which shows nothing about the rows that it lacks.
+        self._is_silent = False
+        # The keys from before a disconnection that the dispatcher has not sent since, and may never have had.
+        self._unconfirmed: set[str] = set()
         self._has_gap = False
         # Whether there has been a gap since the state was last complete, which explains the wait.
         self._has_had_gap = False
@@ -191,6 +199,8 @@ class TableState:
     def _apply(self, key: str, message: Message) -> None:
         target = self._target
         existed = key in target
+        if self._unconfirmed:
+            self._unconfirmed.discard(key)
         if message.removed:
             target.pop(key, None)
             self._undecoded.discard(key)
@@ -229,10 +239,12 @@ class TableState:
             self._outage = "" if event.state == "live" else event.reason or event.state
             if event.state == "disconnected":
                 # A resumed subscription would get only the changes, which do not always make up the state.
+                self._unconfirmed = set(self.rows)
                 self.subscribe()
         self._update_status()
 
-    def on_load(self, phase: LoadPhase, obstacle: str = "") -> None:
+    def on_load(self, phase: LoadPhase, obstacle: str = "", is_silent: bool = False) -> None:
+        self._is_silent = is_silent
         self._obstacle = obstacle
         if phase == self._phase:
             self._update_status()
@@ -263,10 +275,19 @@ class TableState:
             is_whole = not is_loading and not self._is_torn
             if is_whole:
                 self._expects_mark = self._phase == LoadPhase.COMPLETE
+                self._settle_unconfirmed()
             if is_whole or not (self._has_loaded or self.rows):
                 self._show_target()
             self._has_loaded |= is_whole
             self._has_had_gap &= not is_whole
+
+    def _settle_unconfirmed(self) -> None:
+        """Keeps the earlier rows that only a source's silence has omitted, and otherwise deletes them."""
+        if self._is_silent and self._phase == LoadPhase.ASSUMED:
+            self._target.update({key: self.rows[key] for key in self._unconfirmed})
+        elif self._unconfirmed:
+            self._target = {key: value for key, value in self._target.items() if key not in self._unconfirmed}
+            self._unconfirmed.clear()
 
     def _show_target(self) -> None:
         before, target = self.rows, self._target
@@ -330,6 +351,8 @@ class TableState:
             self.status = ("stale", LOST)
         elif self._target is not self.rows:
             self.status = ("stale", RELOADING)
+        elif self._unconfirmed:
+            self.status = ("stale", UNCONFIRMED)
         else:
             self.status = ("stale", UNDECODED) if self._undecoded else ("live", "")
         self._changed.set()

@@ -87,8 +87,9 @@ const repeatedCommand: Kind = async (t, rows) => {
   return { sources: {}, source: { command, every: POLL_INTERVAL, ...list } };
 };
 
-const REPLACED = '2,3,4';
-/** The kinds, each with the keys that its table has after the upstream has replaced the row 1 with the row 4. */
+const REPLACED = 'live 2,3,4';
+const UNCONFIRMED = 'stale 1,2,3,4';
+/** The kinds, each with the status and keys that its table has after the upstream has replaced the row 1 with the row 4. */
 const kinds: Record<string, readonly [Kind, string]> = {
   'a poll': [polled({ path: '/' }, ({ json }) => json), REPLACED],
   'a batched poll': [
@@ -99,9 +100,9 @@ const kinds: Record<string, readonly [Kind, string]> = {
   ],
   'a repeated command': [repeatedCommand, REPLACED],
   'an event stream with removals': [eventStream({ removed }), REPLACED],
-  'an event stream without removals': [eventStream({}), '1,2,3,4'],
+  'an event stream without removals': [eventStream({}), UNCONFIRMED],
   'a WebSocket feed with removals': [webSocket({ removed }), REPLACED],
-  'a WebSocket feed without removals': [webSocket({}), '1,2,3,4'],
+  'a WebSocket feed without removals': [webSocket({}), UNCONFIRMED],
 };
 
 /** Waits for the last of the expected states, and checks those since the last call. A first load may show any rows. */
@@ -133,8 +134,8 @@ for (const [name, [kind, afterOutage]] of Object.entries(kinds)) {
     rows.set({ isDown: true });
     await shows(states, 'stale 1,2,3');
     rows.set({ isDown: false, ids: [2, 3, 4] });
-    await until(() => states.at(-1) === `live ${afterOutage}`, 'the table is current');
-    const allowed = ['stale 1,2,3', `stale ${afterOutage}`, `live ${afterOutage}`];
+    await until(() => states.at(-1) === afterOutage, 'the table has the new row');
+    const allowed = ['stale 1,2,3', afterOutage.replace('live', 'stale'), afterOutage];
     assert.deepEqual(
       states.filter((state) => !allowed.includes(state)),
       [],
@@ -216,7 +217,9 @@ test('a gap of `trunkline sources` neither restarts its stream nor deletes keys'
   const feed = await MockFeed.start(t, dialects.kraken);
   feed.server.on('connection', (socket) => socket.send('{"id":1}'));
   const sources = { feed: { websocket: feed.url } };
-  const services = [{ code: 1, providers: 'dynamic', source: { name: 'feed', messages: { key: '/id' } } }];
+  const services = [
+    { code: 1, providers: 'dynamic', loadWait: '0s', source: { name: 'feed', messages: { key: '/id' } } },
+  ];
   const { local, client } = await startSources(t, sources, services);
   trunkline(t, ['sources', '--config', local.file, '--dispatcher', local.address]);
   const states = statesOf(client.table(1));

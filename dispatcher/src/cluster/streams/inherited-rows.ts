@@ -84,6 +84,7 @@ export class InheritedRows {
       writeU32(row, OFFSET.generation, stream.generation);
       state.inherit(row);
     }
+    stream.completeness?.reviewRows();
   }
 }
 

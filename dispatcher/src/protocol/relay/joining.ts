@@ -51,4 +51,5 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
   // The snapshot of another stream does not say which of the retained keys are gone.
   const isOutdated = how !== 'continued' && (partial || (hasBegun && stream.isTable && table));
   if (isOutdated && history?.isState) history.needsResync = true;
+  if (isOutdated && table && how !== 'refiltered') stream.completeness?.doubtRows();
 }

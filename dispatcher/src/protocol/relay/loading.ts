@@ -28,5 +28,8 @@ export function snapshotLoaded({ upstream, isLoadedBySnapshot }: RelayRequest): 
 export function followLoad(request: RelayRequest, phase: number, obstacle = ''): void {
   if (!request.takesLoad || phase === LoadPhase.RETURNED || phase > LoadPhase.ASSUMED) return;
   request.isLoading = phase === LoadPhase.LOADING;
-  streamOf(request.upstream).completeness?.report(request.upstream, phase, obstacle);
+  const { completeness, history } = streamOf(request.upstream);
+  // Another snapshot shows which of the rows that an assumed state has left here are gone.
+  if (phase === LoadPhase.COMPLETE && completeness?.hasDoubtedRows) history!.needsResync = true;
+  completeness?.report(request.upstream, phase, obstacle);
 }

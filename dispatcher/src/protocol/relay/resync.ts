@@ -123,7 +123,7 @@ export class Resync {
       for (const message of changed) writeU32(message, OFFSET.generation, stream.generation);
       inject(stream, changed);
       if (isComplete) {
-        deleteKeys(stream, absent);
+        deleteKeys(stream, stream.completeness?.withoutDoubted(absent) ?? absent);
         reportEvictedKeys(stream);
       }
     } else if (changed.length > 0 || (isComplete && (absent.length > 0 || history.isIncomplete))) {

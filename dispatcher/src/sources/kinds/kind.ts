@@ -47,7 +47,7 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
       /** Set for a service with `once` and `cache`. */
       readonly isCached?: true;
       readonly perUser?: true;
-      /** The `loadWait` of a running command, in ms, unless it is the default. */
+      /** The `loadWait` of a running command, in ms, unless it is the default. Another feed has it only if it is 0. */
       readonly loadWait?: number;
     } & (Kind extends {
         readonly source: object;

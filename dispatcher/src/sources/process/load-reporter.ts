@@ -49,9 +49,13 @@ export class LoadReporter {
     if (this.phase === 'complete') this.flush();
   }
 
-  /** Reports lost messages. Nothing sends them again, so a gap neither starts nor prolongs a wait. */
-  gap(): void {
-    this.subscription.gap();
+  /**
+   * Reports lost messages. Nothing sends them again, so a gap neither starts nor prolongs a wait.
+   * @param isReplaced Whether no row is outdated, because the messages have no key or newer ones follow.
+   */
+  gap(isReplaced = false): void {
+    if (isReplaced && this.subscription.reportReplaced !== undefined) this.subscription.reportReplaced();
+    else this.subscription.gap();
     if (this.phase === 'complete') this.phase = 'ending';
     this.subscription.reportLoading!(true);
     this.flush();

@@ -34,6 +34,8 @@ export interface Item {
 export interface Misfit {
   readonly topic: string | undefined;
   readonly problem: string;
+  /** Whether the item has no key, and so changes no row. */
+  readonly isKeyless?: true;
   /** Whether the whole message cannot be read, as opposed to an item that the options do not fit. */
   readonly isUnreadable?: boolean;
 }
@@ -172,7 +174,11 @@ export class Selector {
     const key = this.keyOf(member, root);
     const isRemoved = this.isRemoved?.(member.value) === true;
     if (key === '' && (isRemoved || (this.needsKey && this.key.length > 0))) {
-      return { topic, problem: `an item has no key at ${this.key.map(({ text }) => text).join(', ') || '"key"'}` };
+      return {
+        topic,
+        problem: `an item has no key at ${this.key.map(({ text }) => text).join(', ') || '"key"'}`,
+        isKeyless: true,
+      };
     }
     if (isRemoved) return { topic, key, body: undefined };
     const [locator] = this.body;

@@ -280,6 +280,10 @@ export abstract class History implements ResponseSource {
     return [];
   }
 
+  hasKeysUpTo(_last: number): boolean {
+    return false;
+  }
+
   /** Deletes the retained keys up to a sequence number without tombstones, and returns them. */
   forgetKeys(_last: number): string[] {
     return [];

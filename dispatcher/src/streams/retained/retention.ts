@@ -269,6 +269,12 @@ export class LastPerKeyHistory extends History {
     return keys;
   }
 
+  override hasKeysUpTo(last: number): boolean {
+    for (let each = this.oldestRetained; each !== undefined && each.sequence <= last; each = each.newer)
+      if (each.isRetained && !each.isRemoval) return true;
+    return false;
+  }
+
   override forgetKeys(last: number): string[] {
     const keys = this.keysUpTo(last);
     for (const key of keys) this.forget(this.byKey.get(key)!);

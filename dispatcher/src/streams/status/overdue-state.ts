@@ -15,6 +15,8 @@ const NO_VALUE = `${OVERDUE}sent the current value: send it at the start of ever
 const NO_ROWS = `${OVERDUE}completed its table: call replace(), or with provide call loaded() (Python: yield SnapshotEnd()), even without rows; ${SET_LOAD_WAIT}`;
 export const SILENT_SOURCE =
   'the source has not sent the current value since it connected or lost a message: set "loadWait" to "0s" if it sends only changes';
+export const SILENT_ROWS =
+  'the source has not sent every row again since it reconnected or lost a message: if it omits deleted rows, declare its "snapshot"; set "loadWait" to "0s" if it sends only changes, or "keep" to "none" if it sends events';
 
 const notified = new WeakMap<Session, WeakSet<Service>>();
 

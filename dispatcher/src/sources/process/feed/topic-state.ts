@@ -28,6 +28,7 @@ export interface FeedService {
   readonly topic?: string | undefined;
   readonly messages?: Selection | undefined;
   readonly retention: Retention;
+  readonly loadWait?: number;
   /** Whether the first rows are a snapshot even without `snapshotStart`, as those of a command are. */
   readonly isStartOptional?: boolean;
 }
@@ -146,12 +147,17 @@ export class TopicState {
     this.isContinued = true;
   }
 
-  gap(): void {
-    this.isBehind = this.service.retention.keep === 'last';
+  /** @param isKeyless Whether only an item without a key is lost, which changes no row. */
+  gap(isKeyless = false): void {
+    const { service } = this;
+    this.isBehind = service.retention.keep === 'last';
+    // No snapshot will replace these rows, and a later stream would take them for current.
+    const isOutdated = !isKeyless && !this.isTable && maxKeysOf(service) > 0 && service.loadWait !== 0;
+    if (isOutdated && this.held.size === 0) this.forget();
     for (const { load } of this.outlets) {
       // The next connection has the whole wait to send a value, before the source counts as silent.
       if (this.isBehind && this.phase === 'closed') load.begin();
-      load.gap();
+      load.gap(isKeyless);
     }
   }
 
@@ -209,6 +215,10 @@ export class TopicState {
   /** Releases the values and timers. */
   close(): void {
     this.suspend();
+    this.forget();
+  }
+
+  private forget(): void {
     this.values.clear();
     this.account(-this.bytes);
     this.isLossy = false;
@@ -280,7 +290,7 @@ export class TopicState {
   private complete(outlet: Outlet): void {
     if (!this.held.has(outlet)) {
       outlet.isOutdated = false;
-      outlet.load.end(this.isSilent ? 'silence' : 'pause');
+      outlet.load.end(this.isSilent || !this.isTable ? 'silence' : 'pause');
     } else if (this.isLossy) this.report(outlet);
     else {
       this.held.delete(outlet);

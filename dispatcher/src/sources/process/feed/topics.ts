@@ -170,11 +170,11 @@ export class Topics implements FeedOutput {
    * Reports a message that cannot be delivered as a gap.
    * @param isSuspect Whether it may show that the options are wrong. One unreadable line can also be a greeting.
    */
-  private lose({ problem, isUnreadable }: Misfit, name: string | undefined, isSuspect: boolean): void {
+  private lose({ problem, isUnreadable, isKeyless }: Misfit, name: string | undefined, isSuspect: boolean): void {
     const reason = this.parts.statistics.failed(problem);
     if (isSuspect && isUnreadable) this.missed(problem);
     else if (isSuspect) this.setProblem(reason);
-    this.gap(name);
+    for (const state of this.named(name)) state.gap(isKeyless);
   }
 
   private deliverUnrequested(name: string, item: Item): void {

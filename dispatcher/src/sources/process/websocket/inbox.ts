@@ -58,7 +58,7 @@ export class Inbox {
         if (route === undefined && router.remembersTopics) this.remember(router, item);
         if (route?.topic.group !== group) continue;
         isDelivered = true;
-        if ('problem' in item) this.lose([route.topic], group, item.problem);
+        if ('problem' in item) this.lose([route.topic], group, item);
         else {
           router.isProven = true;
           this.heard(route.topic);
@@ -106,17 +106,18 @@ export class Inbox {
   /** Reports a message that cannot be read to all topics of its connection. */
   skip(group: TopicGroup, problem: string): void {
     const topics = [...group.topics].filter((topic) => topic.isSubscribed || !group.isAskedFor(topic));
-    this.lose(topics, group, problem);
+    this.lose(topics, group, { problem });
   }
 
   /** Reports a message that cannot be delivered: as a gap to topics that have data, and as a reason to the others. */
-  private lose(topics: readonly Topic[], group: TopicGroup, problem: string): void {
+  private lose(topics: readonly Topic[], group: TopicGroup, { problem, isKeyless }: Omit<Misfit, 'topic'>): void {
     const reason = this.client.statistics.failed(problem);
     const now = this.client.context.clock.now();
     const isDue = now - group.gapAt >= GAP_EVERY;
     if (isDue) group.gapAt = now;
     for (const topic of topics) {
-      if (topic.isConfirmed && isDue) topic.reportGap();
+      if (topic.isConfirmed && isDue) topic.reportGap(isKeyless);
+      else if (isKeyless) topic.owesKeylessGap = true;
       else topic.owesGap = true;
       if (!topic.isConfirmed) topic.setProblem(reason);
     }
@@ -125,7 +126,7 @@ export class Inbox {
   private heard(topic: Topic): void {
     if (topic.isOutdated) topic.restart();
     topic.heardAt = this.client.context.clock.now();
-    if (!topic.isConfirmed || topic.problem !== undefined || topic.owesGap) {
+    if (!topic.isConfirmed || topic.problem !== undefined || topic.owesGap || topic.owesKeylessGap) {
       topic.group.hasDelivered = true;
       topic.group.confirm(topic);
       this.client.statistics.succeeded();

@@ -32,6 +32,8 @@ export class Topic {
   isSilent = false;
   /** Whether messages may have been lost since the last gap was reported. */
   owesGap = false;
+  /** The same for items without a key, which change no row. */
+  owesKeylessGap = false;
   /** Whether the topic's tables may have keys from before the current connection. */
   isOutdated = true;
   /** Time of the last message or subscription, in ms. */
@@ -84,13 +86,15 @@ export class Topic {
 
   /** Ends an outage. Its gap goes first, so that a value from before it is never live. */
   resume(): void {
-    if (this.owesGap) this.reportGap();
+    if (this.owesGap || this.owesKeylessGap) this.reportGap(true);
     this.setProblem(undefined);
   }
 
-  reportGap(): void {
+  reportGap(isKeyless = false): void {
+    const changesNoRow = isKeyless && !this.owesGap;
     this.owesGap = false;
-    for (const { state } of this.routes) state.gap();
+    this.owesKeylessGap = false;
+    for (const { state } of this.routes) state.gap(changesNoRow);
   }
 }
 
