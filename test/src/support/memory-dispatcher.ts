@@ -220,7 +220,8 @@ export const noHandlers: Handlers = { send: new Map(), return: new Map(), probe:
 
 /** Validates a configuration and applies the defaults, as the dispatcher does at startup. */
 export function configure(services: object[], more: object = {}): Configuration {
-  const file = { listen: [ADDRESS], ...more, services };
+  // A simulated stop that uses up its drain costs real time too.
+  const file = { listen: [ADDRESS], drain: '5s', ...more, services };
   const bytes = new TextEncoder().encode(JSON.stringify(file));
   const readContract = (path: string) => readFileSync(path, 'utf8');
   return parseConfiguration(bytes, { baseDirectory: '/', moduleExists: () => true, readContract }).configuration;

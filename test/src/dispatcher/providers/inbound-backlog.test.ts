@@ -75,7 +75,7 @@ test('shutdown first processes the messages that were already received', async (
   provider.respond(request!, 'the last');
   await dispatching.settle();
   const stopped = dispatching.dispatcher.stop();
-  await dispatching.runtime.advance(20_000);
+  await dispatching.runtime.advance(5000);
   await stopped;
   assert.deepEqual(
     subscriber.take('RESPONSE').map(({ body }) => body),

@@ -14,7 +14,7 @@ test('rule 12: shutdown closes lingering streams and stops all timers', async ()
   await made.settle();
   assert.equal(made.dispatcher.registry.streamCount, 1);
   const stopped = made.dispatcher.stop();
-  await made.advance(20_000);
+  await made.advance(5000);
   await stopped;
   assert.equal(made.dispatcher.registry.streamCount, 0);
   assert.equal(made.runtime.timers.size, 0);
