@@ -15,6 +15,8 @@ export function assignProviders(
   remote: readonly Provider[] | undefined,
   without?: readonly Provider[],
 ): void {
+  // Looking up the owner applies pending changes of the cluster, which can close the stream.
+  if (stream.isClosed) return;
   leavePush(stream);
   if (remote !== undefined) stream.source?.cancelRetry();
   else if (stream.source?.isBackingOff || stream.service.answers?.serve(stream)) return;
