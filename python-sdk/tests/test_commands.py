@@ -289,9 +289,9 @@ async def test_no_error_is_retryable_after_the_start(shop):
 
 
 @pytest.mark.parametrize("lost", [b"question", b"result"])
-@pytest.mark.parametrize("code", [ORDERS, CALLS])
+@pytest.mark.parametrize(("code", "key"), [(ORDERS, "key"), (CALLS, "key"), (CALLS, None)])
 @in_loop
-async def test_a_command_or_keyed_call_runs_once_although_its_link_breaks(shop, code, lost):
+async def test_a_command_or_call_runs_once_although_its_link_breaks(shop, code, key, lost):
     runs, seen = [], itertools.count()
     async with (
         trunkline.connect(shop.address) as provider,
@@ -308,7 +308,7 @@ async def test_a_command_or_keyed_call_runs_once_although_its_link_breaks(shop, 
 
         provider.provide(PLAIN)(lambda: 1)
         send = command if code == ORDERS else trunkline.Client.request
-        assert (await send(client, code, {"question": 1}, execution="key")).text() == "result"
+        assert (await send(client, code, {"question": 1}, execution=key)).text() == "result"
         assert (runs, next(seen)) == ([1], 3)
 
 

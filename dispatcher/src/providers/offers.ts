@@ -58,6 +58,8 @@ export class Offers {
     }
     for (const [name, range] of wider) offered.ranges.set(name, range);
     if (offered.ranges.size > 0) this.wide.add(provider);
+    if (offered.calls.size > 0)
+      for (const range of [...ranges, ...codes.map(rangeOf)]) offered.calls.delete(nameOf(range));
     for (const call of calls) {
       const name = nameOf(call);
       if (offered.ranges.has(name) || (call.from === call.to && offered.codes.has(call.from))) offered.calls.add(name);

@@ -4,7 +4,6 @@ import asyncio
 import contextvars
 import dataclasses
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
-from time import monotonic
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _payloads as payloads
@@ -34,8 +33,6 @@ Function = TypeVar("Function", bound=Callable[..., object])
 V = TypeVar("V")
 
 DEFAULT_REQUEST_TIMEOUT = 30
-# A caller that is cancelled sooner than this, in seconds, has merely lost interest.
-MIN_WAIT = 10
 # Seconds for which `close` waits for listeners and for the cleanup of handlers.
 CLEANUP_TIMEOUT = 5
 
@@ -213,13 +210,13 @@ class Client:
     ) -> Message:
         """Returns the final response of a service. Raises TIMEOUT after `timeout` seconds.
 
-        Concurrent calls with equal params share a run of the handler, unless their `execution` keys differ. The
-        handler receives the W3C `traceparent` and `tracestate` in `trace` if this call starts its run.
+        The answer comes from a run that began after the call, unless the service has `cache` or the call repeats that
+        run's `execution` key. The handler receives the W3C `traceparent` and `tracestate` in `trace` if this call
+        starts its run.
         """
         timeout = check_timeout(timeout)
         self._check_open()
         call = Call(self._router.requests, code, params, execution, trace)
-        started_at = monotonic()
         try:
             async with asyncio.timeout(timeout):
                 while True:
@@ -229,13 +226,8 @@ class Client:
                     self._check_open()
                     call = Call(self._router.requests, code, params, execution, trace)
         except TimeoutError:
-            call.detach()
+            call.report_timeout()
             raise timed_out(f"no final response within {timeout} s: {self._explain(call)}") from None
-        except asyncio.CancelledError:
-            # The cancellation can be the caller's own timeout, as with `asyncio.timeout`.
-            if monotonic() - started_at >= MIN_WAIT:
-                call.detach()
-            raise
         except TrunklineError:
             self._check_open()
             raise

@@ -36,6 +36,10 @@ class Handler:
         self.codes = codes
         self.takes_table = takes_table
         self.is_async = is_async(function)
+        # Whether each run ends with an answer (PROTOCOL.md §32.1).
+        self.answers_calls = not (
+            takes_table or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+        )
         # When a call that stopped late was last logged, by log level.
         self.logged_at: dict[int, float] = {}
         self.undeclared = UndeclaredFields(function)

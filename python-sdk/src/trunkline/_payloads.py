@@ -191,6 +191,7 @@ class Offer(Payload):
     codes: list[int] = field(default_factory=list)
     ranges: list[int] = field(default_factory=list)
     declared: bool = False
+    calls: list[int] = field(default_factory=list)
 
 
 @dataclass

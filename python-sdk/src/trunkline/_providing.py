@@ -112,6 +112,8 @@ class Provider:
             offer = payloads.Offer([first]) if first == last else payloads.Offer([], [first, last])
             # Any handler may call `user()`. No request precedes the first OFFER, so none can lack the declaration.
             offer.declared = kind == Type.OFFER
+            if kind == Type.OFFER and handler.answers_calls:
+                offer.calls = [first, last]
             self._session.send(kind, offer)
 
     def _not_provided(self, route: Route) -> None:
@@ -189,6 +191,13 @@ class Provider:
         if not upstream.is_over:
             self._not_provided(upstream.refusal_route)
             self._remove(upstream).stop()
+
+    def on_streaming(self, handler: Handler) -> None:
+        """Corrects the offer of a function that has returned an iterator, whose stream may be endless."""
+        if handler.answers_calls:
+            handler.answers_calls = False
+            if self.stopping is None and handler in self._handlers():
+                self._offer(Type.OFFER, handler)
 
     def on_ended(self, upstream: Upstream) -> None:
         self._upstreams.pop(upstream.route.line).stop()

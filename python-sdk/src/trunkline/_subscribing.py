@@ -382,15 +382,16 @@ class Call(Stream):
 
     def request(self, session: Session) -> payloads.Request:
         request = super().request(session)
-        if request.execution and self.origin:
+        if self.origin:
+            # A resend rejoins its own run (M-186).
             resend = dataclasses.replace(request, origin=self.origin)
             # The mark is optional for a call, so it must not make the request too large.
             if HEADER_BYTES + len(resend.encode()) <= session.peer.max_message:
                 request = resend
         return with_trace(request, self._trace, session) if self._trace else request
 
-    def detach(self) -> None:
-        """Reports that the call may hang, so that the dispatcher lets no later caller join it (M-183)."""
+    def report_timeout(self) -> None:
+        """Lets the dispatcher detect an overload (M-183)."""
         session = self.table.session
         if not self.is_ended and session is not None:
             session.send(Type.DETACH, None, Route(self.code, self.id))

@@ -229,10 +229,12 @@ class Upstream:
     async def _run(self, call: Callable[[], object], worker: Worker | None) -> None:
         result = await call_anywhere(call, worker)
         if isinstance(result, AsyncIterable):
+            self._provider.on_streaming(self.handler)
             if worker is not None:
                 worker.close()
             await self._stream(result, self._encode_yielded)
         elif isinstance(result, Iterator) and worker is not None:
+            self._provider.on_streaming(self.handler)
             self._generator_worker = worker
             await self._stream(worker.iterate(result, self._encode_yielded), None)
         elif isinstance(answer := self._encode_returned(result), Content):

@@ -1,4 +1,4 @@
-"""Later callers do not join a call that may hang (PROTOCOL.md §32), and a hidden result fails a call (M-156)."""
+"""No caller joins a run that has started (PROTOCOL.md §32), and a hidden result fails a call (M-156)."""
 
 import asyncio
 import contextlib
@@ -27,10 +27,9 @@ def sent(monkeypatch):
     return seen
 
 
-@pytest.mark.parametrize("leaves_by", ["timeout", "cancellation"])
+@pytest.mark.parametrize("first_by", ["request", "subscribe"])
 @in_loop
-async def test_later_callers_do_not_join_a_call_that_has_outlasted_a_caller(address, n, sent, monkeypatch, leaves_by):
-    monkeypatch.setattr("trunkline._client.MIN_WAIT", 0)
+async def test_a_call_gets_its_own_run_beside_one_that_hangs(address, n, first_by):
     started, released = asyncio.Event(), asyncio.Event()
 
     async def answer():
@@ -42,20 +41,37 @@ async def test_later_callers_do_not_join_a_call_that_has_outlasted_a_caller(addr
 
     async with trunkline.connect(address) as client:
         client.provide(PLAIN + n)(answer)
-        patient = asyncio.create_task(client.request(PLAIN + n, timeout=None))
+        opened = client.request(PLAIN + n) if first_by == "request" else client.subscribe(PLAIN + n).receive()
+        first = asyncio.ensure_future(opened)
         await started.wait()
-        with pytest.raises(TimeoutError):
-            async with asyncio.timeout(0 if leaves_by == "cancellation" else None):
-                await client.request(PLAIN + n, timeout=0 if leaves_by == "timeout" else None)
-        assert sent == ["DETACH", "CANCEL"]
         assert (await client.request(PLAIN + n)).text() == "second"
         released.set()
-        assert (await patient).text() == "first"
+        assert (await first).text() == "first"
 
 
 @in_loop
-async def test_a_caller_that_is_cancelled_early_does_not_detach_the_call(address, n, sent, monkeypatch):
-    monkeypatch.setattr("trunkline._client.MIN_WAIT", PATIENCE)
+async def test_a_function_that_returns_an_iterator_is_not_offered_as_a_call(address, n, monkeypatch):
+    offers, send = [], Session.send
+
+    def record(session, kind, payload=None, route=NO_ROUTE):
+        if kind.name == "OFFER":
+            offers.append(payload.calls)
+        send(session, kind, payload, route)
+
+    async def ticks():
+        yield "tick"
+        await forever()
+
+    monkeypatch.setattr(Session, "send", record)
+    async with trunkline.connect(address) as client:
+        client.provide(PLAIN + n)(lambda: ticks())
+        async with client.subscribe(PLAIN + n) as subscription:
+            await subscription.receive()
+    assert offers == [[PLAIN + n, PLAIN + n], []]
+
+
+@in_loop
+async def test_a_cancelled_caller_reports_no_timeout(address, n, sent):
     async with trunkline.connect(address) as client:
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0):
@@ -63,7 +79,7 @@ async def test_a_caller_that_is_cancelled_early_does_not_detach_the_call(address
     assert sent == ["CANCEL"]
 
 
-def test_a_blocking_caller_detaches_its_call(address, n, sent):
+def test_a_blocking_caller_reports_its_timeout(address, n, sent):
     with sync.connect(address) as client, pytest.raises(TimeoutError):
         client.request(PLAIN + n, timeout=0)
     assert sent == ["DETACH", "CANCEL"]
