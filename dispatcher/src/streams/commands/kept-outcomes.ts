@@ -1,4 +1,4 @@
-// The outcomes of commands and keyed calls. Unlike cached answers, they include errors and outlast a reload.
+// The outcomes of commands. Unlike cached answers, they include errors and outlast a reload.
 import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { AnswerHolder } from '../../memory/read-cache.js';

@@ -19,7 +19,7 @@ export function sendResult(stream: Stream, result: Uint8Array | undefined): void
 }
 
 /** Ends a new stream with a kept outcome. The caller's role filter applies as usual. */
-export function replayOutcome(stream: Stream, { result, ending }: Outcome): void {
+export function replayOutcome(stream: Stream, { result, ending }: Pick<Outcome, 'result' | 'ending'>): void {
   if (isSuccess(ending)) sendResult(stream, result);
   stream.end(ending);
 }

@@ -4,7 +4,6 @@ import { closeAbandoned } from '../answers/declared-calls.js';
 import { needsOnlyResult } from '../delivery/joining.js';
 import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
-import { CallState } from './state.js';
 
 /** Time for which a relay or node remembers the run of a caller whose connection was lost, in ms. */
 const RESEND_WAIT = 60_000;
@@ -15,7 +14,6 @@ const RESEND_WAIT = 60_000;
  */
 export const call: StreamKind = {
   ...provided,
-  State: CallState,
 
   assign(stream, without) {
     if (isAbandoned(stream)) closeAbandoned(stream);
@@ -33,7 +31,7 @@ export const call: StreamKind = {
   lastSubscriberLeft(stream, last) {
     if (!hasDeclaredRun(stream)) {
       // Only this stream knows which upstream run a resend belongs to.
-      const resendTime = stream.firstUpstream?.provider.relay && stream.run?.resendTime(RESEND_WAIT);
+      const resendTime = stream.firstUpstream?.provider.relay && stream.state.resends?.timeLeft(stream, RESEND_WAIT);
       if (resendTime) stream.ensureLinger().start(resendTime, last);
       else stream.close();
       return;

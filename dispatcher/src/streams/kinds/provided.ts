@@ -1,4 +1,4 @@
-import { endsWithAnswer, hasOnlyCalls, isKnownCall } from '../answers/call-rules.js';
+import { awaitsResend, endsWithAnswer, hasOnlyCalls } from '../answers/call-rules.js';
 import { assignProviders } from '../assignment.js';
 import { lingerTime } from '../linger.js';
 import { failOver } from '../status/failover.js';
@@ -41,8 +41,7 @@ export const provided: StreamKind = {
 
   lastSubscriberLeft(stream, last, isNode) {
     const { run } = stream;
-    const isCall = run !== undefined && (run.hasOnlyCallers || isKnownCall(stream));
-    const resendTime = isCall ? run.resendTime(RESEND_WAIT) : 0;
+    const resendTime = awaitsResend(stream) ? stream.state.resends!.timeLeft(stream, RESEND_WAIT) : 0;
     // No subscriber can return to a detached run.
     const lingers = stream.status !== 'pending' && (run === undefined || !stream.isDetached);
     const linger = Math.max(

@@ -176,22 +176,24 @@ test('the resend of a keyed call gets its kept outcome, and a new call with the 
   assert.equal(lost.text, 'order 2');
 });
 
-test('a keyed call that returns between the last response and the end does not run again', async () => {
-  const shop = await Shop.open({ serves: 'calls' });
-  await shop.worker((provider) =>
-    provider.provide(CODE, async (subscription) => {
-      subscription.respond(await shop.handler(subscription));
-      await shop.sleep(2000);
-      subscription.end();
-    }),
-  );
-  const client = await shop.client();
-  const result = resultOf(client.request(CODE, { execution: 'a' }));
-  await shop.settle();
-  await shop.interrupt(client, 1500);
-  await shop.advance(10_000);
-  assert.equal(result.text, 'order 1');
-});
+for (const execution of ['a', undefined]) {
+  test(`a call ${execution ? 'with' : 'without'} a key that returns between the last response and the end does not run again`, async () => {
+    const shop = await Shop.open({ serves: 'calls' });
+    await shop.worker((provider) =>
+      provider.provide(CODE, async (subscription) => {
+        subscription.respond(await shop.handler(subscription));
+        await shop.sleep(2000);
+        subscription.end();
+      }),
+    );
+    const client = await shop.client();
+    const result = resultOf(client.request(CODE, { execution }));
+    await shop.settle();
+    await shop.interrupt(client, 1500);
+    await shop.advance(10_000);
+    assert.equal(result.text, 'order 1');
+  });
+}
 
 for (const isNoticed of [true, false]) {
   test(`a keyed call made after the run, on a link that is ${isNoticed ? 'down' : 'silent'}, gets no kept outcome`, async () => {

@@ -127,7 +127,7 @@ export class Linger extends Checker {
     const before = this.known.get(stream);
     // Compare the join counts, because a subscriber can join and leave within one step.
     if (before?.joins === joins) return before;
-    const resendTime = stream.run?.resendTime(RESEND_WAIT) ?? 0;
+    const resendTime = stream.state.resends?.timeLeft(stream, RESEND_WAIT) ?? 0;
     return { at: this.sim.world.stepBegan, linger: lingerOf(stream), resendTime, joins };
   }
 
