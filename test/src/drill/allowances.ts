@@ -56,7 +56,7 @@ const httpTo = (machine: RegExp, workload: RegExp): Allowance[] => [
 
 const FAILURES: readonly Allowance[] = [
   ...httpTo(/^dispatcher$/, /\/http-/),
-  ...httpTo(/^edge$/, /^streams\/http-(?!command)/),
+  ...httpTo(/^edge$/, /^(streams|kinds)\/http-(?!command)/),
   ...httpTo(/^central1$/, /^push\/http-/),
   {
     kind: 'failed',
@@ -133,6 +133,42 @@ const COSTS: readonly Allowance[] = [
     maxFactor: 2,
     page: 'running-sources.md',
     sentence: 'A node that is cut off from NATS keeps its runner active',
+  },
+];
+
+/** A call runs again at its resend, which follows the reconnect. */
+const SECOND_RUN = {
+  kind: 'repeated',
+  workload: /^kinds\/resent-call$/,
+  when: wholeEvent,
+  lagMs: RECONNECT_MS,
+} as const;
+
+const REPEATS: readonly Allowance[] = [
+  {
+    ...SECOND_RUN,
+    during: /: (token expiry|(kill|freeze) (provider|dispatcher|central\d|home|node)|\w+ provider-dispatchers)$/,
+    page: 'calls.md',
+    sentence:
+      'The provider, or the dispatcher that has called it, crashes or loses its connection while a caller waits.',
+  },
+  {
+    ...SECOND_RUN,
+    during: /^relay: kill edge$/,
+    page: 'calls.md',
+    sentence: 'The caller reconnects to another dispatcher, or to one that has restarted.',
+  },
+  {
+    ...SECOND_RUN,
+    during: /^relay: (freeze edge|\w+ (edge-dispatchers|central1-edge))$/,
+    page: 'relay.md',
+    sentence: 'The edge moves the call to another central dispatcher or node',
+  },
+  {
+    ...SECOND_RUN,
+    during: /: (freeze NATS|kill NATS|\w+ (node-home|\w+-NATS servers))$/,
+    page: 'cluster-reference.md',
+    sentence: 'or if the owner of its request is lost',
   },
 ];
 
@@ -239,7 +275,7 @@ const GAPS: readonly Allowance[] = [
   },
 ];
 
-export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...LOSSES, ...COSTS, ...GAPS];
+export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...LOSSES, ...COSTS, ...REPEATS, ...GAPS];
 
 function describes(allowance: Allowance, { kind, workload, error, factor = 1 }: Violation): boolean {
   if (allowance.kind !== kind || !allowance.workload.test(workload)) return false;

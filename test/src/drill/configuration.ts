@@ -7,7 +7,6 @@ import { dnsName } from './platform.js';
 import { dailySourceAt } from './workloads/daily.js';
 import { returnHandlers } from './workloads/delayed.js';
 import { workloadsOf } from './workloads/index.js';
-import { kinds } from './workloads/kinds.js';
 import { sourcesAt } from './workloads/sources.js';
 
 export const MEMORY_LIMIT_MIB = 256;
@@ -35,7 +34,7 @@ export function dispatcherFile(
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
   const relayable = services.filter(({ serves }) => serves !== 'commands');
-  const inherits = new Set(kinds.services('', revision).map(({ code }) => code));
+  const inherits = new Set(workloadsOf(['kinds']).flatMap((each) => each.services('', 0).map(({ code }) => code)));
   const relayed = relayable.map(({ source: _source, serves: _serves, push, ...service }) => ({
     ...(inherits.has(service.code) ? { code: service.code, name: service.name } : service),
     providers: push ? relays.slice(0, 1) : relays,

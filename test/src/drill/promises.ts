@@ -44,6 +44,9 @@ export const SLACK_MS = 4000;
 /** Every workload makes progress within this time while the system is calm. */
 export const CALM_MS = 5000;
 
+/** The workload whose callers always return to the same dispatcher, so that only an allowance excuses a second run. */
+export const RESENT = 'kinds/resent-call';
+
 export const LIST_EVERY_MS = 3000;
 /** A stale stream is listed at once (console.md), but a node may wait 3 seconds for the others. */
 const STALE_LISTED_MS = 3000;
@@ -393,7 +396,9 @@ export function review(ledger: Ledger): Violation[] {
       .flatMap((reader) => [skipped, reordered, outdated, unconfirmed].flatMap((check) => [...check(ledger, reader)])),
     ...dropped(ledger),
     ...outdatedSamples(ledger),
-    ...[...failed(ledger), ...repeated(ledger)].filter((each) => ledger.eventAt(each.at).isGraceful || isDefect(each)),
+    ...[...failed(ledger), ...repeated(ledger)].filter(
+      (each) => ledger.eventAt(each.at).isGraceful || isDefect(each) || each.workload === RESENT,
+    ),
     ...overspent(ledger),
     ...unlisted(ledger),
     ...ledger.all('overloaded').flatMap((overload) => [...duringOverload(ledger, overload)]),

@@ -56,6 +56,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'dispatcher/src/streams': [
     ...dispatcher('streams', 'commands', 'per-user', 'providers', 'relay'),
     'subscriber',
+    'sim/calls',
     'sim/commands',
     'sim/kinds',
     'sim/streams',

@@ -25,6 +25,7 @@ import { SubscriptionEntry } from '../../../subscriber-sdk/dist/subscriptions/su
 import { SubscriptionTable } from '../../../subscriber-sdk/dist/subscriptions/subscription-table.js';
 import { Violation } from '../support/simulated-runtime.js';
 import { amqpCanaries } from './amqp/canaries.js';
+import { callCanaries } from './calls/canaries.js';
 import { commandCanaries } from './commands/canaries.js';
 import { kindCanaries } from './kinds/canaries.js';
 import { orderCanaries } from './ordering/canaries.js';
@@ -383,6 +384,7 @@ export const canaries: readonly Canary[] = [
   ...amqpCanaries,
   ...streamCanaries,
   ...kindCanaries,
+  ...callCanaries,
   ...commandCanaries,
   ...orderCanaries,
 ];

@@ -9,6 +9,7 @@ const USAGE = `usage: npm run sim -- --seeds N [--from S]   run N seeds, startin
 With --streams, each form checks the stream guarantees against their reference model.
 Its seeds from 100001 on have deltas and slow links, and those from 400001 on have events and frozen feeds.
 With --kinds, each form checks values, events and tables that have no option but their kind.
+With --calls, each form checks that no answer is older than its call, and that no resend repeats a run.
 With --commands, each form checks that commands start at most once.
 With --ordering, each form checks the order per key and the rate limit of queues.
 With --source KIND, each form checks the contract of sources. KIND is one of:
@@ -30,6 +31,7 @@ function readOptions() {
         canaries: { type: 'boolean' },
         streams: { type: 'boolean' },
         kinds: { type: 'boolean' },
+        calls: { type: 'boolean' },
         commands: { type: 'boolean' },
         ordering: { type: 'boolean' },
         source: { type: 'string' },
@@ -61,6 +63,11 @@ async function chooseSimulation(): Promise<Simulator> {
     const { simulateKinds } = await import('./kinds/simulation.js');
     const { kindCanaries } = await import('./kinds/canaries.js');
     return { simulate: simulateKinds, command: `${command} --kinds`, selected: kindCanaries };
+  }
+  if (values.calls) {
+    const { simulateCalls } = await import('./calls/simulation.js');
+    const { callCanaries } = await import('./calls/canaries.js');
+    return { simulate: simulateCalls, command: `${command} --calls`, selected: callCanaries };
   }
   if (values.commands) {
     const { simulateCommands } = await import('./commands/simulation.js');

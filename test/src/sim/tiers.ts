@@ -1,5 +1,5 @@
 import { type Configuration, Dispatcher } from '@trunkline/dispatcher/internal';
-import { type Log, type SessionLimits, silentLog } from '@trunkline/proto/internal';
+import { Connection, type Log, type SessionLimits, silentLog } from '@trunkline/proto/internal';
 import type { CredentialTools } from '../../../dispatcher/dist/access/access.js';
 import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';
 
@@ -64,6 +64,17 @@ export class Tiers {
         this.hosts.push({ ...place, ...this.launch(place) });
       }
     }
+  }
+
+  get topology(): Topology {
+    return this.setup.topology;
+  }
+
+  /** Connects a client to one of the addresses. */
+  connect(process: SimProcess, all: string[]): Connection {
+    const addresses = all.length > 1 ? this.world.dice.shuffle(all) : all;
+    const transport = this.network.transport(process);
+    return new Connection({ context: process.context, transport, addresses, log: silentLog });
   }
 
   private launch(place: Place): Omit<Host, keyof Place> {

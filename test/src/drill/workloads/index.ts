@@ -9,6 +9,7 @@ import { daily } from './daily.js';
 import { delayed } from './delayed.js';
 import { jobs } from './jobs.js';
 import { kinds } from './kinds.js';
+import { lookups } from './lookups.js';
 import { ordered } from './ordered.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
@@ -38,6 +39,7 @@ export const WORKLOADS = [
   trades,
   quotes,
   kinds,
+  lookups,
   charges,
   commands,
   ordered,

@@ -1,10 +1,9 @@
 // A value, events and a table, with no option but their kind and with the default timers.
-import { Connection, silentLog } from '@trunkline/proto/internal';
-import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { Network } from '../network.js';
 import type { Outcome } from '../simulation.js';
+import { TierProvider } from '../tier-provider.js';
 import { addressesOf, Tiers, TOPOLOGIES } from '../tiers.js';
 import { Model } from './model.js';
 import { EventReader, MapReader, PACES, type Pace, type Reader, TableReader } from './readers.js';
@@ -21,45 +20,6 @@ const AGREE_WITHIN = 60_000;
 /** The number of steps between changes. A `quiet` source changes once, just after a trouble has begun. */
 const ACTIVITIES = { busy: 1, sparse: 20, quiet: Infinity };
 
-/** A provider process, across all its restarts. */
-class ProviderProcess {
-  process!: SimProcess;
-  private provider: Provider | undefined;
-
-  constructor(
-    private readonly sim: KindSimulation,
-    private readonly name: string,
-  ) {
-    this.start();
-  }
-
-  private start(): void {
-    const { sim } = this;
-    const { world, scenario } = sim;
-    const [process, provider] = [new SimProcess(world, this.name, {}), new Provider()];
-    [this.process, this.provider] = [process, provider];
-    provider.on('error', (error) => world.fail(error));
-    sim.sources.serve(provider, process);
-    const addresses = addressesOf(scenario.topology, 0);
-    const [first, ...others] = scenario.everywhere ? addresses.map((address) => [address]) : [addresses];
-    provider.attach(sim.connect(process, first!));
-    for (const other of others) provider.offerAt(sim.connect(process, other));
-  }
-
-  restart(isGraceful: boolean, downtime: number): void {
-    const { process, provider } = this;
-    const { world } = this.sim;
-    if (provider === undefined || process.paused) return;
-    this.provider = undefined;
-    const kill = () => {
-      process.kill();
-      world.later(downtime, () => this.start());
-    };
-    if (isGraceful) provider.stop().then(kill, (error) => world.fail(error));
-    else kill();
-  }
-}
-
 /** Runs one seed: a busy period without faults, troubles, and the recovery from them. */
 export class KindSimulation {
   readonly scenario: Scenario;
@@ -67,7 +27,7 @@ export class KindSimulation {
   readonly network: Network;
   readonly tiers: Tiers;
   readonly sources: Sources;
-  readonly providers: ProviderProcess[];
+  readonly providers: TierProvider[];
   reloads = 0;
   private readonly readers = new Map<SimProcess, Reader>();
 
@@ -88,14 +48,12 @@ export class KindSimulation {
       configuration: (place) => configurationOf(scenario, place, this.reloads),
     });
     this.sources = new Sources(world, this.model, scenario);
-    this.providers = Array.from({ length: scenario.providers }, (_, at) => new ProviderProcess(this, `provider-${at}`));
+    const setup = { everywhere: scenario.everywhere, serve: this.sources.serve.bind(this.sources) };
+    this.providers = Array.from(
+      { length: scenario.providers },
+      (_, at) => new TierProvider(world, this.tiers, { ...setup, name: `provider-${at}` }),
+    );
     world.afterStep = (process) => this.readers.get(process)?.check();
-  }
-
-  connect(process: SimProcess, all: string[]): Connection {
-    const addresses = all.length > 1 ? this.world.dice.shuffle(all) : all;
-    const transport = this.network.transport(process);
-    return new Connection({ context: process.context, transport, addresses, log: silentLog });
   }
 
   private join(kind: Kind, pace: Pace): void {
@@ -107,7 +65,7 @@ export class KindSimulation {
     world.trace(`${name} joins at tier ${tier}`);
     const process = new SimProcess(world, name, {});
     if (pace === 'page') this.network.pages.set(process, THIN_LINK);
-    const client = new Client(this.connect(process, addressesOf(scenario.topology, tier)));
+    const client = new Client(this.tiers.connect(process, addressesOf(scenario.topology, tier)));
     client.on('error', (error) => world.fail(error));
     const hasTable = kind === 'table' && (pace === 'fast' || pace === 'page') && dice.chance(0.6);
     const Type = kind === 'events' ? EventReader : hasTable ? TableReader : MapReader;
