@@ -154,6 +154,11 @@ export class Offers {
     }
   }
 
+  *byProvider(): Generator<[Provider, OfferedRange[]]> {
+    for (const [provider, { codes, ranges }] of this.providers)
+      yield [provider, [...[...codes].map(rangeOf), ...ranges.values()]];
+  }
+
   /** Yields the parts of a range that are not reserved for other providers. */
   private *openTo(provider: Provider, { from, to }: OfferedRange): Generator<OfferedRange> {
     let next = from;

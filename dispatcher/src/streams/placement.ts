@@ -15,6 +15,8 @@ export interface Placement {
   hasProvider(code: number): boolean;
   /** Whether the request's owner node reports one. */
   ownerHasProvider(code: number, params: string): boolean;
+  /** Returns a node with a provider of a merged service's code that is not connected to this node. */
+  nodeWithOtherProvider(code: number): string | undefined;
   /** Whether the provider is the link to another node. */
   isRemote(provider: Provider | undefined): boolean;
   /**

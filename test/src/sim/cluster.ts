@@ -224,10 +224,13 @@ export class ClusterSimulation {
   }
 
   /** Connects a new client process to one node. */
-  dial(node: string): Connection {
-    const process = new SimProcess(this.world, `client of ${node}`, limits);
+  dial(node: string, process = this.newProcess(`client of ${node}`)): Connection {
     const transport = this.network.transport(process);
     return new Connection({ context: process.context, transport, addresses: [addressOf(node)], log: silentLog });
+  }
+
+  newProcess(name: string): SimProcess {
+    return new SimProcess(this.world, name, limits);
   }
 
   private provider(process: SimProcess): Provider {

@@ -1,3 +1,4 @@
+import { isObject } from '../../options/json.js';
 import { isClaims } from '../../sources/election.js';
 import type { Lease } from '../ports.js';
 import { isReplicaStatus } from '../queues/replica.js';
@@ -13,6 +14,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   share: isCount,
   codes: isRanges,
   silent: isRanges,
+  merged: optional((value) => isObject(value) && Object.values(value).every(isRanges)),
   addresses: isTexts,
   key: isText,
   table: isText,

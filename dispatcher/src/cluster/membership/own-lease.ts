@@ -14,6 +14,7 @@ export type SelfDescription = Pick<
   Lease,
   | 'codes'
   | 'silent'
+  | 'merged'
   | 'table'
   | 'access'
   | 'version'
