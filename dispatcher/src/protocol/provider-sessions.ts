@@ -160,6 +160,7 @@ export class ProviderSessions {
    * session stays open.
    */
   busyChanged(provider: Provider, busy: boolean): void {
+    provider.relay?.silenceChanged(busy);
     provider.pacer.paused = busy;
     this.note(provider, busy ? 'warning' : 'info', busy ? 'is not responding' : 'responds again');
     if (busy && provider.relay !== undefined) {

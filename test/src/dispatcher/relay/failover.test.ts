@@ -196,7 +196,7 @@ test('a silent link loses no response if no other dispatcher has a provider', as
   handlers[0]!.respond('missed');
   for (const end of [link, link.peer!]) end.resume();
   await world.advance(50);
-  assert.deepEqual([seen, runs], [['live', 'stale', 'live', 'missed'], [A]]);
+  assert.deepEqual([seen, runs], [['live', 'stale', 'stale', 'missed', 'live'], [A]]);
 });
 
 test('a stream that has waited is left with one upstream subscription, whichever dispatcher fails or recovers', async () => {

@@ -62,6 +62,37 @@ test('relayed streams are stale while the link carries only the heartbeats of th
   assertChanges(['live']);
 });
 
+test('a value that has waited in a silent link is not delivered as live', async () => {
+  const world = new MemoryRelays();
+  await world.start(CENTRE, [{ code: 1, keep: 'last' }]);
+  await world.start(EDGE, [{ code: 1, providers: [relayTo(CENTRE)] }]);
+  const link = world.network.links(CENTRE)[0]!;
+  const provider = new Provider();
+  let respond = (_value: number) => {};
+  provider.provide(1, (request) => {
+    respond = (value) => void request.respond(value);
+    respond(0);
+  });
+  provider.attach(world.dial(CENTRE));
+  const seen: string[] = [];
+  const subscription = new Client(world.dial(EDGE)).subscribe(1, {}, (message) => {
+    seen.push(`${subscription.state} ${message.text()}`);
+  });
+  await world.advance(500);
+  for (const end of [link, link.peer!]) end.pause();
+  for (const value of [1, 2, 3]) {
+    respond(value);
+    await world.advance(4000);
+  }
+  for (const end of [link, link.peer!]) end.resume();
+  await world.advance(500);
+  assert.deepEqual(
+    seen.filter((each) => each.startsWith('live')),
+    ['live 0'],
+  );
+  assert.deepEqual([seen.at(-1), subscription.state], ['stale 3', 'live']);
+});
+
 test('an idle stream stays live on a working link', async () => {
   const { world, assertChanges } = await startChain();
   await world.advance(120_000);
