@@ -25,7 +25,7 @@ export const UpstreamRequest = {
   TABLE: 1,
 } as const;
 
-/** The `sequence` of a CANCEL to a provider (M-186). */
+/** The `sequence` of a CANCEL to a provider (PROTOCOL.md §32.1). */
 export const UpstreamCancel = {
   PLAIN: 0,
   /** The handler may hang, so the request's next handler does not wait for it. */

@@ -25,7 +25,7 @@ MAX_ENDED_LINES = 1024
 MAX_THREADS = 1024
 # Default of the option `cleanup_timeout`.
 CLEANUP_TIMEOUT = 4
-# The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a detached stream (M-186).
+# The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a run that may hang (§32.1).
 TABLE = DETACHED = 1
 
 

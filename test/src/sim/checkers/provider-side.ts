@@ -143,7 +143,7 @@ export class Linger extends Checker {
   }
 }
 
-/** Time for which a run waits for the resend of a lost caller, in ms (M-186). */
+/** Time for which a run waits for the resend of a lost caller, in ms (M-185). */
 const RESEND_WAIT = 10_000;
 
 /** No subscriber can return to a detached run. */
