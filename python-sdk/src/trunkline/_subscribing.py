@@ -383,7 +383,7 @@ class Call(Stream):
     def request(self, session: Session) -> payloads.Request:
         request = super().request(session)
         if self.origin:
-            # A resend rejoins its own run (M-186).
+            # A resend rejoins its own run (M-185).
             resend = dataclasses.replace(request, origin=self.origin)
             # The mark is optional for a call, so it must not make the request too large.
             if HEADER_BYTES + len(resend.encode()) <= session.peer.max_message:
