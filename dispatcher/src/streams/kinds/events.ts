@@ -28,6 +28,11 @@ export const events: StreamKind = {
     if (upstream.servedBy === 'handler' && mayMissEvents(stream)) reportOutageGap(stream, upstream);
   },
 
+  /** The provider may never return, so the gap cannot wait for its next run. */
+  partLost(stream, upstream) {
+    if (upstream.servedBy === 'handler' && mayMissEvents(stream)) reportOutageGap(stream, upstream);
+  },
+
   retriesExceptions: (stream) => isDeclared(stream) || provided.retriesExceptions(stream),
 
   needsGap: (joining) => returnsToEmptyStream(joining) && !joining.member.isCaller,

@@ -31,6 +31,8 @@ export interface StreamKind {
   runStarted(stream: Stream, upstream: Upstream): void;
   /** Called when a provider ends an outage that it has reported, before the stream's status changes. */
   outageEnded(stream: Stream, upstream: Upstream): void;
+  /** Called when a run of a merged stream has been cut off, and the other providers continue. */
+  partLost(stream: Stream, upstream: Upstream): void;
   /** Whether the service is declared to last, so that an exception of its handler need not end the stream. */
   retriesExceptions(stream: Stream): boolean;
   /** Whether a handler that has accepted the request still owes what the service's `deadline` limits. */

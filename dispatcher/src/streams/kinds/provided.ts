@@ -31,6 +31,8 @@ export const provided: StreamKind = {
 
   outageEnded() {},
 
+  partLost() {},
+
   retriesExceptions: (stream) => stream.service.definition.retry !== undefined && !endsWithAnswer(stream),
 
   isUnfinished(stream) {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { ClusterSimulation } from '../../sim/cluster.js';
-import { CODE } from '../../support/topologies.js';
+import { CENTRE, CODE, dial, observe, standalone, topologies } from '../../support/topologies.js';
 
 const TABLE = { keep: 'lastPerKey', sendHandler: 'all' };
 
@@ -39,3 +39,54 @@ for (const areInOneProcess of [false, true]) {
     assert.deepEqual(views(), ['live 2', 'live 2']);
   });
 }
+
+for (const [where, start] of topologies) {
+  test(`a merged table is stale during the outage of one provider, and follows the others ${where}`, async () => {
+    const { provide, client, advance } = await start(TABLE);
+    const [north, south] = [
+      await provide((run) => void run.respond(1, { key: 'north' })),
+      await provide((run) => void run.respond(1, { key: 'south' })),
+    ];
+    const table = client().table(CODE);
+    await advance(1000);
+    south[0]!.stale('database down');
+    north[0]!.respond(2, { key: 'north' });
+    await advance(1000);
+    assert.deepEqual([table.status, table.reason, table.get('north')], ['stale', 'database down', 2]);
+    south[0]!.live();
+    await advance(1000);
+    assert.equal(table.status, 'live');
+  });
+
+  test(`merged events have a gap when the run of one provider is cut off ${where}`, async () => {
+    const { provide, client, advance } = await start({ sendHandler: 'all' });
+    const [north, south] = [await provide(), await provide()];
+    const seen = observe(client().subscribe(CODE));
+    await advance(1000);
+    seen.length = 0;
+    south[0]!.end({ code: 'REFUSED' });
+    await advance(1000);
+    north[0]!.respond('a');
+    await advance(1000);
+    assert.deepEqual(seen, ['gap 0 source', 'a']);
+  });
+}
+
+test('merged events are stale while one provider is silent, and live with a gap once it is lost', async () => {
+  const { system, provide, client, advance } = await standalone({ sendHandler: 'all' });
+  await provide();
+  const provider = new Provider();
+  provider.provide(CODE, () => {});
+  provider.attach(dial(system, CENTRE));
+  await advance(1000);
+  const link = system.network.links(CENTRE).at(-1)!;
+  const seen = observe(client().subscribe(CODE));
+  await advance(1000);
+  link.pause();
+  await advance(15_000);
+  assert.match(seen.at(-1)!, /^stale: .* silent$/);
+  void provider.close();
+  link.cut();
+  await advance(1000);
+  assert.deepEqual(seen.slice(-2), ['gap 0 source', 'live']);
+});

@@ -78,7 +78,7 @@ test('with the send handler all, only the failed provider is asked again', async
   const [failing, working] = [await provide(fail), await provide()];
   const seen = observe(client().subscribe(CODE));
   await advance(1500);
-  assert.deepEqual([failing.length, working.length, seen], [2, 1, ['live']]);
+  assert.deepEqual([failing.length, working.length, seen.at(-1)], [2, 1, 'stale: busy']);
 });
 
 test('a request that times out during retries reports the reason', async () => {

@@ -86,7 +86,7 @@ test('a relay does not pass a stream between two dispatchers whose source is dow
   assert.deepEqual([seen, first.length, second.length], [['live', 'stale: down'], 1, 0]);
 });
 
-test('with the send handler all, a stream is stale only while every source is', async () => {
+test('with the send handler all, a stream is stale while any source is', async () => {
   const { provide, client, advance } = await standalone({ sendHandler: 'all' });
   const [first, second] = [await provide(), await provide()];
   const subscription = client().subscribe(CODE);
@@ -96,10 +96,10 @@ test('with the send handler all, a stream is stale only while every source is', 
     return subscription.state;
   };
   await advance(100);
-  assert.equal(await stateAfter(() => first[0]!.stale('one')), 'live');
+  assert.equal(await stateAfter(() => first[0]!.stale('one')), 'stale');
   assert.equal(await stateAfter(() => second[0]!.stale('two')), 'stale');
-  assert.equal(await stateAfter(() => second[0]!.respond('a')), 'live');
-  assert.equal(await stateAfter(() => second[0]!.end()), 'stale');
+  assert.equal(await stateAfter(() => second[0]!.respond('a')), 'stale');
+  assert.equal(await stateAfter(() => first[0]!.end()), 'live');
 });
 
 test('a reload turns staleAfter on and off for running streams', async () => {

@@ -84,10 +84,10 @@ for (const [where, start] of new Map(topologies).set('through a relay', relayedT
     await advance(5000);
     const second = client().table(CODE);
     await advance(1000);
-    for (const { status, reason } of [first, second]) assert.match(`${status} ${reason}`, /^loading .*: down$/);
+    for (const { status, reason } of [first, second]) assert.match(`${status} ${reason}`, /^loading down$/);
     assert.equal(
       seen.findLast((line) => line !== '1'),
-      'live',
+      'stale: down',
     );
     requests[0]!.stale('still down');
     await advance(1000);

@@ -240,5 +240,5 @@ test('the stream of a merged table names the outage that it waits for', async (t
   const other = await connect(site.local.address, quiet);
   t.after(() => other.close());
   other.provideTable(1, (table) => table.stale('down'));
-  await (await site.open('/services/1/stream')).received('stale provider: down');
+  await (await site.open('/services/1/stream')).received('"reason":"down"');
 });
