@@ -271,7 +271,8 @@ class TableState:
     def _review(self) -> None:
         """Shows the new state once it is complete. A table that has nothing to keep shows the keys as they arrive."""
         if self._has_snapshot:
-            is_loading = self._expects_mark if self._phase == LoadPhase.ASSUMED else self._phase == LoadPhase.LOADING
+            awaits_mark = self._expects_mark and not self._is_silent
+            is_loading = awaits_mark if self._phase == LoadPhase.ASSUMED else self._phase == LoadPhase.LOADING
             is_whole = not is_loading and not self._is_torn
             if is_whole:
                 self._expects_mark = self._phase == LoadPhase.COMPLETE
@@ -310,6 +311,7 @@ class TableState:
         self._feed = None
         if failure is not None and failure.retryable:
             self._outage = failure.message or failure.code
+            self._unconfirmed = set(self.rows)
             self._retry_later()
             self._update_status()
         elif failure is None and not self._has_gap and self._has_snapshot:

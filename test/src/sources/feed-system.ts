@@ -33,6 +33,10 @@ interface Link {
 export class FeedSystem {
   readonly system = new MemoryRelays();
   private readonly links = new Set<Link>();
+  /** The messages with which the feed begins each connection or subscription. */
+  initial: string[] = [];
+  /** Number of connections and subscribe messages that have asked for them. */
+  starts = 0;
   private running!: { readonly runner: SourceRunner; readonly connection: Connection };
 
   private constructor(private readonly service: object) {}
@@ -100,25 +104,33 @@ export class FeedSystem {
   }
 
   private io(): SourceIo {
-    const { links } = this;
+    const add = (link: Link) => {
+      this.links.add(link);
+      this.starts++;
+      for (const body of this.initial) link.send(body);
+    };
     return {
       async transport(_, signal) {
         const chunks = new Pipe();
         const cut = () => chunks.end(new Error('reset'));
         signal.addEventListener('abort', cut);
-        links.add({ send: (body, id) => chunks.write(`${id ? `id: ${id}\n` : ''}data: ${body}\n\n`), cut });
+        add({ send: (body, id) => chunks.write(`${id ? `id: ${id}\n` : ''}data: ${body}\n\n`), cut });
         return { status: 200, header: (name) => (name === 'content-type' ? 'text/event-stream' : null), chunks };
       },
       openSocket: () => {
         const events = new EventEmitter();
-        const ignore = () => {};
         const ping = () => events.emit('pong');
-        links.add({
+        const link: Link = {
           send: (body) => events.emit('message', Buffer.from(body), false),
           cut: () => events.emit('close', 1006),
+        };
+        const close = () => this.links.delete(link);
+        const send = (text: string) => text.includes('"add"') && this.system.runtime.later(() => add(link));
+        this.system.runtime.later(() => {
+          events.emit('open');
+          if (!JSON.stringify(this.service).includes('"subscribe"')) add(link);
         });
-        this.system.runtime.later(() => events.emit('open'));
-        const socket = Object.assign(events, { readyState: 1, send: ignore, ping, close: ignore, terminate: ignore });
+        const socket = Object.assign(events, { readyState: 1, send, ping, close, terminate: close });
         return socket as unknown as ReturnType<SourceIo['openSocket']>;
       },
       async startCommand() {
@@ -131,7 +143,7 @@ export class FeedSystem {
             resolve();
           };
         });
-        links.add({ send: (body) => stdout.write(`${body}\n`), cut: stop });
+        add({ send: (body) => stdout.write(`${body}\n`), cut: stop });
         return { stdout, stderr, gone, stop, exited: gone.then(() => ({ exit: 137, message: '' })) };
       },
     };

@@ -61,6 +61,11 @@ export class LoadReporter {
     this.flush();
   }
 
+  /** Makes the next reports state that the rows are unconfirmed, until another load ends. */
+  doubt(): void {
+    this.basis = 'silence';
+  }
+
   /** Reports the end of the load, unless responses still wait for credit. */
   flush(): void {
     if (this.phase === 'loading' || this.isBlocked()) return;

@@ -91,6 +91,10 @@ export class CommandFeed implements FeedReader {
     return backoffDelay(this.service.retry || retryBackoff.read({}), failures, Math.floor(Math.random() * 2 ** 24));
   }
 
+  prepareRenewal(isTable: boolean): boolean {
+    return isTable;
+  }
+
   async read(signal: AbortSignal): Promise<Verdict | undefined> {
     const { commands, queue } = this.parts;
     let run = this.first;

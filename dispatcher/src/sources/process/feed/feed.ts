@@ -2,6 +2,8 @@ import type { Verdict } from '../error-rules.js';
 import { type Repeatable, reactionTo, verdictOf } from '../failures.js';
 import type { Outlet } from '../outlet.js';
 import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
+import { RENEWING, Renewal } from './renewal.js';
+import type { TopicState } from './topic-state.js';
 
 /** A connection with messages that has lasted this long resets the backoff, in ms. */
 const STABLE_AFTER = 1000;
@@ -13,6 +15,9 @@ export interface FeedOutput {
   readonly outlets: readonly Outlet[];
   /** The stream, if there is exactly one. */
   readonly sole: Outlet | undefined;
+  /** The topics that need their state again, and the callback for a new one. */
+  readonly torn?: readonly TopicState[];
+  onTorn?: () => void;
   /** Reports an outage, or with undefined, that messages can arrive. */
   setProblem(problem: string | undefined): void;
   /** Prepares for a connection that does not resume the previous one. */
@@ -27,6 +32,8 @@ export interface FeedReader {
   read(signal: AbortSignal): Promise<Verdict | undefined>;
   /** Returns the delay after a number of consecutive failures, in ms. */
   delayAfter(failures: number): number;
+  /** Makes the next connection begin with the state. Returns false if it might repeat events instead. */
+  prepareRenewal(isTable: boolean): boolean;
 }
 
 interface Setting {
@@ -42,6 +49,7 @@ export class Feed {
   isConnected = false;
   private readonly reconnect: Timeout;
   private readonly silence: Timeout;
+  private readonly renewal: Renewal;
   private controller = new AbortController();
   private isClosed = false;
   private openedAt: number | undefined = undefined;
@@ -57,6 +65,8 @@ export class Feed {
     const { timers } = setting.context;
     this.reconnect = new Timeout(timers, () => void this.connect());
     this.silence = new Timeout(timers, () => this.fellSilent());
+    this.renewal = new Renewal(setting.context, () => this.renew());
+    output.onTorn = () => this.renewal.schedule();
   }
 
   /** Whether the request is known to be valid. */
@@ -78,6 +88,7 @@ export class Feed {
   close(): void {
     this.isClosed = true;
     this.reconnect.stop();
+    this.renewal.stop();
     this.silence.stop();
     this.abort(new SourceError('the stream was closed'));
     this.output.close();
@@ -128,6 +139,15 @@ export class Feed {
     this.silence.stop();
     await sending;
     this.expectData();
+  }
+
+  private renew(): boolean {
+    const { torn = [] } = this.output;
+    const { once, retry } = this.setting.service;
+    if (torn.length === 0 || once || retry === false) return false;
+    if (!this.reader.prepareRenewal(torn.some(({ isTable }) => isTable))) return false;
+    if (this.isConnected) this.abort(new SourceError(RENEWING));
+    return true;
   }
 
   private fellSilent(): void {

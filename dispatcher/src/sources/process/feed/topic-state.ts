@@ -47,6 +47,8 @@ export class TopicState {
   bytes = 0;
   /** The reason why the topic is stale. */
   problem: string | undefined = undefined;
+  /** Whether an unreadable message may have changed the state, which the feed has not sent since. */
+  needsRenewal = false;
   /** The last message of each key, for a stream that starts later and for the streams that wait for a snapshot. */
   private readonly values = new Map<string, string>();
   /** Whether a value has been dropped for lack of memory. */
@@ -131,6 +133,7 @@ export class TopicState {
   /** Prepares for a subscription that does not resume the previous one. `setProblem` must follow. */
   restart(): void {
     this.isContinued = false;
+    this.needsRenewal = false;
     this.hasSnapshot = false;
     this.snapshotWait?.restart();
     // A held stream would receive the values of the previous subscription after its gap, as if they were current.
@@ -145,6 +148,14 @@ export class TopicState {
   /** Notes that the feed has been resumed where another process has left it. */
   continue(): void {
     this.isContinued = true;
+  }
+
+  /** Notes an unreadable message, before its `gap`. */
+  tear(): void {
+    const { service } = this;
+    const hasState = service.loadWait !== 0 && (service.retention.keep === 'last' || maxKeysOf(service) > 0);
+    this.needsRenewal = this.isTable || hasState;
+    if (this.isTable) for (const { load } of this.outlets) load.doubt();
   }
 
   /** @param isKeyless Whether only an item without a key is lost, which changes no row. */
@@ -168,6 +179,7 @@ export class TopicState {
     // A message without a key, such as a heartbeat or an error, is no part of a table's snapshot.
     if (key !== '' || !this.isTable) this.received(key);
     this.retain(key, body);
+    if (this.needsRenewal && !this.isTable && this.service.retention.keep === 'last') this.needsRenewal = false;
     this.isBehind = false;
     for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body);
   }
@@ -199,6 +211,7 @@ export class TopicState {
   endSnapshot(keys: ReadonlySet<string>): void {
     for (const key of this.values.keys())
       if (key !== '' && !keys.has(key)) this.deliver({ topic: undefined, key, body: undefined });
+    this.needsRenewal = false;
     this.finish();
   }
 
@@ -216,6 +229,7 @@ export class TopicState {
   close(): void {
     this.suspend();
     this.forget();
+    this.needsRenewal = false;
   }
 
   private forget(): void {
@@ -296,6 +310,9 @@ export class TopicState {
       this.held.delete(outlet);
       outlet.replace(this.values);
     }
+    if (!this.needsRenewal || !this.isTable) return;
+    outlet.load.doubt();
+    outlet.load.gap();
   }
 
   private retain(key: string, body: string | undefined): void {

@@ -21,6 +21,8 @@ export class Topics implements FeedOutput {
   /** Whether the connection has had an item of any topic. */
   private hasItems = false;
   problem: string | undefined = undefined;
+  /** Called when a topic may need its state again. */
+  onTorn = () => {};
   onJoin: ((outlet: Outlet) => void) | undefined = undefined;
   /** Number of messages that have arrived, until one of them is selected. */
   private unmatched: number | undefined = 0;
@@ -46,6 +48,11 @@ export class Topics implements FeedOutput {
     return this.requested.size === 1 && state!.outlets.size === 1 ? state!.outlets.values().next().value : undefined;
   }
 
+  /** The requested topics whose state an unreadable message may have changed. */
+  get torn(): TopicState[] {
+    return [...this.requested.values()].filter(({ needsRenewal }) => needsRenewal);
+  }
+
   get isEmpty(): boolean {
     return this.requested.size === 0;
   }
@@ -54,6 +61,7 @@ export class Topics implements FeedOutput {
     const state = this.requested.get(name) ?? this.unrequested.take(name) ?? this.create();
     this.requested.set(name, state);
     state.add(outlet);
+    if (state.needsRenewal) this.onTorn();
     this.onJoin?.(outlet);
   }
 
@@ -174,6 +182,11 @@ export class Topics implements FeedOutput {
     const reason = this.parts.statistics.failed(problem);
     if (isSuspect && isUnreadable) this.missed(problem);
     else if (isSuspect) this.setProblem(reason);
+    // A greeting precedes the state, and would come again.
+    if (isUnreadable && this.hasItems) {
+      for (const state of this.all()) state.tear();
+      this.onTorn();
+    }
     for (const state of this.named(name)) state.gap(isKeyless);
   }
 

@@ -7,6 +7,7 @@ import { Feed, type FeedReader } from '../feed/feed.js';
 import { HookFailures } from '../feed/hook-failures.js';
 import { isKeepalive } from '../feed/housekeeping.js';
 import { eventParser, lineParser, type StreamMessage } from '../feed/message-parser.js';
+import { RENEWING } from '../feed/renewal.js';
 import { Topics } from '../feed/topics.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
@@ -85,6 +86,12 @@ export class EventStream implements FeedReader {
 
   delayAfter(failures: number): number {
     return backoff(this.retryAfter, Math.min(failures, 7));
+  }
+
+  prepareRenewal(isTable: boolean): boolean {
+    if (!isTable && !this.position.startsWithValues) return false;
+    this.position.advance('');
+    return true;
   }
 
   async read(signal: AbortSignal): Promise<Verdict | undefined> {
@@ -178,7 +185,7 @@ export class EventStream implements FeedReader {
   private fetchValues(): void {
     if (this.topics.outlets.every(({ hasWorked }) => hasWorked)) return;
     this.position.advance('');
-    this.feed.abort(new SourceError('reconnecting to fetch the current values'));
+    this.feed.abort(new SourceError(RENEWING));
   }
 
   private async receive(connection: Connection, id: string, signal: AbortSignal): Promise<Verdict | undefined> {

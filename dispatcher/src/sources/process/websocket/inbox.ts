@@ -106,6 +106,10 @@ export class Inbox {
   /** Reports a message that cannot be read to all topics of its connection. */
   skip(group: TopicGroup, problem: string): void {
     const topics = [...group.topics].filter((topic) => topic.isSubscribed || !group.isAskedFor(topic));
+    // A greeting precedes the state, and would come again.
+    for (const { isConfirmed, routes } of topics) if (isConfirmed) for (const { state } of routes) state.tear();
+    for (const { unrequested } of this.routers.values()) for (const state of unrequested.all) state.tear();
+    group.renewal?.schedule();
     this.lose(topics, group, { problem });
   }
 

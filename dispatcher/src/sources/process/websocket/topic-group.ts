@@ -1,5 +1,6 @@
 import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
+import { RENEWING, Renewal } from '../feed/renewal.js';
 import type { TopicState } from '../feed/topic-state.js';
 import { Line } from '../line.js';
 import { backoff, type SourceSetting, type Timeout } from '../source.js';
@@ -126,6 +127,7 @@ export class TopicGroup {
   private wasOverloaded = false;
   /** Watches the topics that wait for their first subscribe message. */
   readonly triage: Triage<Topic> | undefined = undefined;
+  readonly renewal: Renewal | undefined = undefined;
 
   /** @param problem The reason why there is no connection. */
   constructor(
@@ -133,6 +135,12 @@ export class TopicGroup {
     parts?: Pick<SourceSetting, 'context' | 'statistics'>,
   ) {
     this.triage = parts && new Triage<Topic>(this.toSubscribe, parts, '"sendEvery"');
+    this.renewal = parts && new Renewal(parts.context, () => this.renewTorn());
+  }
+
+  close(): void {
+    this.renewal?.stop();
+    this.connection?.close();
   }
 
   add(topic: Topic): void {
@@ -162,7 +170,20 @@ export class TopicGroup {
   /** Makes the feed send a topic's current values again. One that sends its topics unasked needs a new connection. */
   renew(topic: Topic): void {
     if (this.isAskedFor(topic)) this.resubscribe(topic);
-    else this.connection?.fail('reconnecting to fetch the current values');
+    else this.connection?.fail(RENEWING);
+  }
+
+  private renewTorn(): boolean {
+    const { connection } = this;
+    const torn = [...this.topics].filter(
+      ({ isSubscribed, routes }) => isSubscribed && [...routes].some(({ state }) => state.needsRenewal),
+    );
+    // A feed may ignore a second subscribe message unless an unsubscribe message has preceded it.
+    const canResubscribe = (topic: Topic) =>
+      connection?.hasSubscribeHook || (this.isAskedFor(topic) && topic.service.unsubscribe !== undefined);
+    if (torn.every(canResubscribe)) for (const topic of torn) this.resubscribe(topic);
+    else connection?.fail(RENEWING);
+    return torn.length > 0;
   }
 
   /** Whether the feed sends a topic only after a subscribe message. */

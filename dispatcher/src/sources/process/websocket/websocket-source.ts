@@ -146,7 +146,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   }
 
   close(): void {
-    for (const { connection } of this.groups) connection?.close();
+    for (const group of this.groups) group.close();
     for (const { routes } of this.routers.values()) {
       for (const { expiry, state } of routes.values()) {
         expiry.stop();
@@ -180,6 +180,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     topic.routes.add(route);
     topic.service = service;
     if (remembered !== undefined) topic.isOutdated = false;
+    if (state.needsRenewal) topic.group.renewal?.schedule();
     // The feed may have sent the route's values before the route existed, and repeats them only when asked again.
     const hasMissed = topic.group.isAskedFor(topic)
       ? topic.isSubscribed
@@ -259,7 +260,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     this.topics.delete(`${topic.channel} ${topic.name}`);
     topic.group.remove(topic);
     if (topic.group.topics.size > 0) return;
-    topic.group.connection?.close();
+    topic.group.close();
     this.groups.delete(topic.group);
   }
 
