@@ -113,3 +113,25 @@ test('a subscriber of a feed that started live gets the response that it has mis
     ['gap 1 history', '3', 'live'],
   );
 });
+
+for (const [remedy, options, terms] of [
+  ['"keep": "none"', { keep: 'none' }, {}],
+  ['a ring', { keep: { ring: 1 } }, {}],
+  ['the policy disconnect', {}, { overflow: 'disconnect' }],
+  ['a live start', {}, { start: 'live' }],
+] as const) {
+  test(`the keyed events that a reconnect loses are a gap with ${remedy}`, async () => {
+    const source = { ...FEEDS['a WebSocket'], messages: { key: '/van', body: '/n' } };
+    const feed = await FeedSystem.start({ source, ...options });
+    feed.client(EDGE).subscribe(CODE, {}, () => {});
+    await feed.advance(1000);
+    const lines = observe(feed.client(EDGE).subscribe(CODE, terms));
+    await feed.advance(1000);
+    await feed.send('{"van":"a","n":1}');
+    feed.system.network.links(EDGE)[1]!.cut();
+    for (const n of [2, 3]) await feed.send(`{"van":"a","n":${n}}`);
+    feed.system.network.restore(EDGE);
+    await feed.advance(10_000);
+    assert.deepEqual([lines.includes('2'), gapsIn(lines)], [false, 1], `${lines}`);
+  });
+}

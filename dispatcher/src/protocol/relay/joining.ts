@@ -1,5 +1,6 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto/internal';
+import { announceReplaced } from '../../streams/delivery/skipping.js';
 import { beginRun, reportOwnLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
 import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';
@@ -43,6 +44,7 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
     else reportUnknownGap(stream);
   }
   if (partial) stream.ensureContinuity().hasJoinedLate = true;
+  if (partial && how === 'continued') announceReplaced(stream);
   // An upstream dispatcher that retains only the last response reports no gap for the responses that it has replaced.
   if (how === 'continued' && partial && stream.isTable && !table) {
     history!.markIncomplete(stream.sequence);
