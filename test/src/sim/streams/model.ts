@@ -113,6 +113,8 @@ export interface View extends Terms {
   readonly table: Map<string, Value>;
   readonly rows: Value[];
   state: string;
+  /** The number of rows at the last change of `state`. */
+  rowsAtStatus: number;
   hasGap: boolean;
   /** False after a gap that no complete snapshot has to follow. */
   isWhole: boolean;
@@ -219,7 +221,7 @@ export class Model {
 
   open(reader: Reader, terms: Terms): View {
     const name = `${reader.name}#${++this.viewCount}`;
-    const received = { table: new Map(), rows: [], state: 'pending', hasGap: false, isWhole: true };
+    const received = { table: new Map(), rows: [], state: 'pending', rowsAtStatus: 0, hasGap: false, isWhole: true };
     const isShared = (other: View) =>
       other.reader === reader && other.stream === terms.stream && other.delivery === 'request';
     const shared = terms.delivery === 'request' ? [...this.views].find(isShared) : undefined;
@@ -271,6 +273,7 @@ export class Model {
 
   status(view: View, state: string): void {
     view.state = state;
+    view.rowsAtStatus = view.rows.length;
     this.checkLive(view);
   }
 
@@ -344,6 +347,7 @@ export class Model {
   disagreement(): { guarantee: Guarantee; what: string } | undefined {
     for (const view of this.views) {
       if (view.kind !== 'table') return { guarantee: guaranteeOf(view), what: `${view.name} has no answer` };
+      if (this.mayAwaitNextValue(view)) continue;
       if (view.state !== 'live') return { guarantee: 'live', what: `${view.name} is ${view.state}` };
       const key = this.isOwedTable(view) ? this.wrongKey(view) : this.missingLast(view)?.key;
       if (key === undefined) continue;
@@ -351,6 +355,13 @@ export class Model {
       return { guarantee: 'tables', what: `${view.name} has ${has} for ${key}, and the source has ${source}` };
     }
     return undefined;
+  }
+
+  /** Whether the view may have missed a value that a relay without retention cannot send, and has had none since. */
+  private mayAwaitNextValue(view: View): boolean {
+    if (view.state !== 'stale' || !this.hasHadCause || view.rows.length > view.rowsAtStatus) return false;
+    const keeps = this.path(view).map((periods) => periods.map(({ keep }) => keep));
+    return keeps.some((own, tier) => own.includes('none') && keeps[tier - 1]?.includes('last'));
   }
 
   isOwedTable(view: View): boolean {
