@@ -150,7 +150,8 @@ export class Resync {
 function markIncomplete(stream: Stream): void {
   const history = stream.history!;
   history.needsResync = false;
-  history.markIncomplete(stream.sequence);
+  // Events are requested again without the earlier ones, so the marker of the current run does not complete the copy.
+  history.markIncomplete(Math.max(stream.sequence, servesEvents(stream) ? history.restartedAt + 1 : 0));
   // Subscribers of events have had the gap for the loss itself.
   if (stream.isTable || !servesEvents(stream)) reportUnknownGap(stream);
   stream.completeness?.review();
