@@ -230,10 +230,14 @@ test(
 
     const fifo = join(daemon.folder, 'fifo');
     execFileSync('mkfifo', [fifo]);
-    const params = ['--params', JSON.stringify({ file: fifo })];
+    const params = ['--params', JSON.stringify({ file: fifo }), '--execution', 'key'];
     const interrupted = request('3002', ...params);
-    const sub = subscribe(context, daemon, 3002, ...params);
-    await sub.until(() => bodies(sub).length === 1 || sub.objects.length > 0, 'the command runs');
+    await using client = await connect(daemon.address, quiet);
+    await new Promise((resolve) => {
+      client
+        .subscribe(3002, { params: { file: fifo }, call: { execution: 'key' } }, resolve)
+        .on('accepted', ({ sequence }) => sequence > 0 && resolve(sequence));
+    });
     const late = request('3002', ...params);
     await until(async () => (await subscribers(context, daemon)) === 3, 'all three subscribers have joined');
     assert.equal(await interrupted.kill('SIGINT'), 130, interrupted.err);

@@ -216,9 +216,12 @@ export class NothingLeft extends Checker {
     const dialledIn = providers.filter(({ plan }) => plan.address === undefined).length;
     this.check(host.size === dialledIn, () => `${host.size} links, ${dialledIn} connected providers`);
     // Each open session has a heartbeat timer, a liveness timer and, if its token expires, an expiry timer. The queues
-    // share one timer, and so do the former peers.
+    // share one timer, and so do the former peers and the outcomes that are kept for resends.
     const timers = this.sim.dispatcherProcess!.timers.size;
-    const own = ([...dispatcher.queues.all()].length > 0 ? 1 : 0) + (peerTable.former.size > 0 ? 1 : 0);
+    const keepsOutcomes = Reflect.get(registry.recentOutcomes, 'timer').active;
+    const own = [[...dispatcher.queues.all()].length > 0, peerTable.former.size > 0, keepsOutcomes].filter(
+      Boolean,
+    ).length;
     const expiring = peersOf(dispatcher).filter(({ principal }) => principal.expires !== undefined).length;
     this.check(timers === 2 * peers.size + expiring + own, () => `${timers} timers, ${peers.size} sessions`);
     for (const { name, outbox, requests } of peers.values()) {

@@ -131,7 +131,11 @@ export class Ends extends Checker {
     this.reported.set(identity, this.sim.world.now);
     if (code !== 'COMPLETED' && code !== 'EXITED') return;
     const at = this.completed.get(identity) ?? -1;
-    this.check(at >= born, () => `${identity}: the stream completed, but no provider completed it`);
+    // A stream that has asked no provider replays the outcome of an earlier run for a resend (M-185).
+    this.check(
+      at >= (stream.wasRequested ? born : 0),
+      () => `${identity}: the stream completed, but no provider completed it`,
+    );
   }
 
   override end(handle: Handle, { code, message }: EndEvent): void {
