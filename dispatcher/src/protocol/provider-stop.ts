@@ -64,7 +64,9 @@ export class ProviderStop implements TimerOwner {
 
   private waitsFor(upstream: Upstream): boolean {
     const stream = streamOf(upstream);
-    if (!isRunningCall(stream, upstream)) return false;
+    const isOfferedCall =
+      upstream.isAtHandler && stream.members > 0 && stream.service.offersCall(stream.code, this.provider);
+    if (!isOfferedCall && !isRunningCall(stream, upstream)) return false;
     if (upstream.isBeforeDeadline || hasCall(stream) || this.core.roughNow() < this.beganAt + UNLIMITED_RUN_WAIT)
       return true;
     warnOnce(stream.service, stream, UNLIMITED_RUN, { provider: this.provider.label });

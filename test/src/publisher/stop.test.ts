@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { type Connection, silentLog, Timer, type Timers } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
-import { detach } from '../../../dispatcher/dist/streams/answers/detaching.js';
 import { ClusterSimulation } from '../sim/cluster.js';
 import { relayTo } from '../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, observe, standalone } from '../support/topologies.js';
@@ -207,18 +206,18 @@ test('neither an unanswered subscription nor a run past its deadline delays a st
   }
 });
 
-test('a hung run that has neither a deadline nor a caller delays a stop for 20 seconds', async () => {
+test('a stop waits for runs of provideCall that have only subscribers, but without a deadline for 20 seconds', async () => {
   const deployment = await single();
-  const { system, advance } = deployment;
-  const old = await deployment.start('old');
-  deployment.call('hung', 3_600_000, 'plain', 5000);
-  await advance(100);
+  const { system, advance, sleep } = deployment;
+  const old = new Provider();
+  old.provideCall(CODE, ({ params }) => sleep((params as { ms: number }).ms).then(() => 'old'));
+  old.attach(system.dial(CENTRE));
+  const slow = deployment.subscribe('slow', 'plain', 15_000);
   deployment.subscribe('hung', 'plain', 3_600_000);
   await advance(100);
-  for (const stream of system.dispatchers.get(CENTRE)!.registry.streamsOf(CODE)) detach(stream);
   void old.stop();
   await advance(19_000);
-  assert.equal(old.state, 'connected');
+  assert.deepEqual([slow.slice(-2), old.state], [['old', 'end COMPLETED'], 'connected']);
   await advance(2000);
   assert.equal(old.state, 'closed');
   assert.equal(system.warnings.filter((line) => line.includes('give the service a "deadline"')).length, 1);
