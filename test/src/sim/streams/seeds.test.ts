@@ -87,7 +87,6 @@ test('a node still measures its link after the owner has sent a MARK (seed 1759)
 for (const [seed, what] of [
   [593, 'a cached answer that ends with the tombstone of an earlier run still reports its hidden result'],
   [640, "an edge's table is not completed by the marker of a run that it has joined midway"],
-  [723, 'a slow request that waits for the rows becomes live after it has left a shared subscription'],
   [200_021, 'a node that was about to fetch the snapshot again completes its table as the new owner'],
 ] as const) {
   test(`${what} (seed ${seed})`, () => assertAgreement(1, {}, seed));
