@@ -72,3 +72,16 @@ test('a subscriber is stale with unconfirmed rows, and a new stream of the topic
   await feed.advance(15_000);
   assert.deepEqual([new Set(states), other.status, [...other.keys()]], [new Set(['stale']), 'live', ['a']]);
 });
+
+test('a table with removals keeps its rows while its feed is silent after a restart, until a snapshot', async () => {
+  for (const address of [CENTRE, EDGE]) {
+    const source = { ...FEEDS['a WebSocket'], messages: { ...selection, removed: { '/at': 'scrapyard' } } };
+    const { feed, move, view } = await withRows({ source }, address);
+    await feed.restartDispatcher();
+    await feed.advance(70_000);
+    assert.equal(view(), 'stale a,road b,depot');
+    await move('a', 'bridge');
+    await feed.advance(10_000);
+    assert.equal(view(), 'live a,bridge');
+  }
+});

@@ -46,8 +46,9 @@ for (const [name, source] of [...TABLES, ['a command', { ...FEEDS['a command'], 
     table.on('status', (status) => status === 'live' && live.push([...table.keys()].join()));
     feed.initial = [row('a')];
     await feed.send('{"id":"b","done":true,"eta":NaN}');
+    assert.match(table.reason, /has lost a message, and waits/);
     await feed.advance(20_000);
-    assert.deepEqual(live, ['a']);
+    assert.deepEqual([live, feed.system.warnings], [['a'], []]);
   });
 
   test(`the table of ${name} backs off from regular unreadable messages, and follows its changes`, async () => {

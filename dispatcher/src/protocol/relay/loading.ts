@@ -30,6 +30,7 @@ export function followLoad(request: RelayRequest, phase: number, obstacle = ''):
   request.isLoading = phase === LoadPhase.LOADING;
   const { completeness, history } = streamOf(request.upstream);
   // Another snapshot shows which of the rows that an assumed state has left here are gone.
-  if (phase === LoadPhase.COMPLETE && completeness?.hasDoubtedRows) history!.needsResync = true;
+  if (phase === LoadPhase.COMPLETE && request.hasKeptRows && history?.isState) history.needsResync = true;
+  request.hasKeptRows &&= phase !== LoadPhase.COMPLETE;
   completeness?.report(request.upstream, phase, obstacle);
 }

@@ -71,6 +71,7 @@ export class Resyncs implements TimerOwner {
 
   end(request: RelayRequest, resync: Resync): void {
     resync.apply();
+    request.hasKeptRows = resync.hasKeptRows;
     streamOf(request.upstream).completeness?.review();
     this.stop(request);
     this.schedule(request);
@@ -88,6 +89,8 @@ export class Resyncs implements TimerOwner {
  * state would stay outdated for every later subscriber.
  */
 export class Resync {
+  /** Whether `apply` has kept rows that the snapshot lacks. */
+  hasKeptRows = false;
   private readonly fresh: History;
 
   /** @param isComplete Whether the snapshot will have the upstream dispatcher's whole state. */
@@ -123,7 +126,9 @@ export class Resync {
       for (const message of changed) writeU32(message, OFFSET.generation, stream.generation);
       inject(stream, changed);
       if (isComplete) {
-        deleteKeys(stream, stream.completeness?.withoutDoubted(absent) ?? absent);
+        const gone = stream.completeness?.withoutDoubted(absent) ?? absent;
+        this.hasKeptRows = gone.length < absent.length;
+        deleteKeys(stream, gone);
         reportEvictedKeys(stream);
       }
     } else if (changed.length > 0 || (isComplete && (absent.length > 0 || history.isIncomplete))) {

@@ -17,6 +17,7 @@ export const SILENT_SOURCE =
   'the source has not sent the current value since it connected or lost a message: set "loadWait" to "0s" if it sends only changes';
 export const SILENT_ROWS =
   'the source has not sent every row again since it reconnected or lost a message: if it omits deleted rows, declare its "snapshot"; set "loadWait" to "0s" if it sends only changes, or "keep" to "none" if it sends events';
+export const LOST_ROWS = 'the source has lost a message, and waits for its feed to send the rows again';
 
 const notified = new WeakMap<Session, WeakSet<Service>>();
 
