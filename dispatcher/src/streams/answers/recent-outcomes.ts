@@ -92,7 +92,8 @@ export class RecentOutcomes implements TimerOwner, AnswerHolder {
     const list = this.byOrigin.get(origin);
     if (list === undefined) return;
     while (list.entries.size > 0) this.removeOldestOf(list);
-    this.charge();
+    if (this.oldest === undefined) this.evict();
+    else this.charge();
   }
 
   private removeOldestOf(list: OriginList): void {
