@@ -44,11 +44,14 @@ export function diffTables(
   return { added, removed: [...old.values()], changed };
 }
 
+/** The fields of a definition whose change shows in other options. */
+const DERIVED = ['kind', 'inherits', 'sourceTimeout'];
+
 /** Returns the names of the options whose values differ between two service definitions. */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {
   const names = new Set([...Object.keys(a), ...Object.keys(b)]) as Set<keyof ServiceDefinition>;
   const isChanged = (name: keyof ServiceDefinition) => !sameValue(a[name], b[name]) || changesOrigin(a, b, name);
-  const changed = [...names].filter((name) => name !== 'kind' && name !== 'inherits' && isChanged(name));
+  const changed = [...names].filter((name) => !DERIVED.includes(name) && isChanged(name));
   return [...new Set(changed.map((name) => (name === 'isFeed' ? 'keep' : name)))];
 }
 

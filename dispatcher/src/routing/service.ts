@@ -36,6 +36,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly inherits?: readonly InheritedOption[];
   /** Set if a feed or a running command has `keep` only by default, so that its responses may be events. */
   readonly isFeed?: true;
+  /** The `timeout` of the service's source, if that answers with `once`. */
+  readonly sourceTimeout?: number;
   /** What the providers are declared to send. */
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */
@@ -63,9 +65,14 @@ const CALL_WAIT = 5000;
 /** Time for the dispatcher's own error to reach a caller, in ms. */
 const ANSWER_MARGIN = 1000;
 
+/** Returns the longest time that a run may take, in ms, or 0 without a limit. */
+export const runLimit = ({ deadline, sourceTimeout, push }: ServiceDefinition): number =>
+  push ? 0 : (deadline ?? sourceTimeout ?? 0);
+
 /** Returns how long a caller must wait for the answer or the missed deadline, in ms, or 0 without a deadline. */
-export function answerTime({ deadline, maxWait = CALL_WAIT, push }: ServiceDefinition): number {
-  return deadline === undefined || push ? 0 : Math.min(maxWait + deadline + ANSWER_MARGIN, MAX_DELAY);
+export function answerTime(service: ServiceDefinition): number {
+  const [limit, { maxWait = CALL_WAIT }] = [runLimit(service), service];
+  return limit === 0 ? 0 : Math.min(maxWait + limit + ANSWER_MARGIN, MAX_DELAY);
 }
 
 /** Whether the service has `"serves": "events"`. Without it, its streams may also be finite, or calls. */

@@ -12,11 +12,15 @@ import { CENTRE, CODE, dial, EDGE, standalone } from '../../../support/topologie
 
 const SECOND_EDGE = 'tcp://127.0.0.1:7420';
 const CALLS = { serves: 'calls', deadline: '30s' };
+const ONCE = { source: { name: 'api', path: '/', once: true }, providers: 'dynamic' };
 const HTTP = { address: '127.0.0.1:0', hosts: [], origins: [], linger: 0, ifTaken: 'fail' } as const;
 
 /** Starts a chain of three dispatchers whose provider hangs, and serves HTTP at one of them. */
 async function open(t: TestContext, options: object, address: string, isLinked = true) {
-  const { system, advance } = await standalone(options);
+  const sources = 'source' in options && {
+    sources: { api: { http: 'http://127.0.0.1:1', budget: '1/1s', timeout: '1m' } },
+  };
+  const { system, advance } = await standalone(options, { ...sources });
   const provider = new Provider();
   provider.attach(dial(system, CENTRE));
   provider.provideCall(CODE, () => new Promise(() => {}));
@@ -62,6 +66,8 @@ for (const [options, address, path, expected] of [
   [{ cache: '1m', deadline: '30s' }, EDGE, 'value', 36_000],
   [{ serves: 'commands', deadline: '30s', maxWait: '1m' }, CENTRE, 'request', 91_000],
   [{ ...CALLS, deadline: '1s' }, CENTRE, 'request', 10_000],
+  [ONCE, CENTRE, 'request', 66_000],
+  [ONCE, EDGE, 'request', 66_000],
   [{}, CENTRE, 'request', 10_000],
 ] as const) {
   test(`${path} at ${address} waits ${expected} ms for a service with ${JSON.stringify(options)}`, async (t) => {
