@@ -165,7 +165,8 @@ export class MapReader extends StateReader {
       this.hasGap = true;
       const isSkip = reason === 'skipped';
       const maySkip = seat.pace === 'slow' || seat.pace === 'page';
-      if (isSkip && seat.pace === 'recorder') model.fail('every value', `${seat.name} has skipped`);
+      // A skip without a count reports the responses that were replaced during a disconnection, and needs that cause.
+      if (isSkip && count > 0 && seat.pace === 'recorder') model.fail('every value', `${seat.name} has skipped`);
       if (!(isSkip && maySkip) && model.isCalmSince(model.now() - this.backlog))
         model.fail('causes', `${seat.name} has a gap without a cause`);
       if (isSkip) return model.count(`skips: ${seat.pace} ${seat.kind}`);

@@ -52,8 +52,9 @@ export class ProviderProcess {
     }
     const addresses = sim.deployment.addresses(0);
     const token = () => sim.deployment.issue(process.name, 'provider');
-    // The providers of a market connect everywhere, because a stream tries only those of its owner node.
-    const [first, ...others] = sim.market === undefined ? [addresses] : addresses.map((address) => [address]);
+    // The providers of a market or a merged stream connect everywhere, because a stream has only those of its owner node.
+    const isEverywhere = sim.market !== undefined || scenario.sendHandler === 'all';
+    const [first, ...others] = isEverywhere ? addresses.map((address) => [address]) : [addresses];
     provider.attach(connect(sim, process, first!, token));
     for (const other of others) provider.offerAt(connect(sim, process, other, token));
   }
