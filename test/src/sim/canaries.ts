@@ -245,7 +245,7 @@ export const canaries: readonly Canary[] = [
   },
   {
     name: 'dropped responses are not reported (Flow)',
-    checkers: ['sequences'],
+    checkers: ['sequences', 'losses'],
     break: () => patch(StreamMember, 'sendGap', ignore),
   },
   {
