@@ -57,7 +57,8 @@ export class Events {
     const terms = drawTerms(sim.stage, kind, kind === 'table' ? this.table() : this.answer());
     // The members of a group in one session must have the same policy.
     const overflow = terms.delivery !== 'group' && dice.chance(0.5) ? dice.pick(OVERFLOWS) : undefined;
-    const policy = overflow ?? sim.deployment.tiers[reader.tier]!.overflow;
+    const usual = sim.deployment.tiers[reader.tier]!.overflow;
+    const policy = overflow ?? (terms.delivery === 'latest' && usual === 'dropOldest' ? 'latest' : usual);
     // A slow subscriber with `block` holds up everything behind it, including changes of status.
     if (reader.isSlow && policy === 'block') sim.model.delayStatus(sim.troubleEndsAt + DETECTION - sim.world.now);
     application.subscribe({ ...terms, overflow: policy }, overflow);
