@@ -23,6 +23,8 @@ export const UpstreamRequest = {
   PLAIN: 0,
   /** The stream retains the last response per key. */
   TABLE: 1,
+  /** Only to a runner: the stream has no execution key and is no table, so an equal one may have its answer (§30.2). */
+  SHARED: 2,
 } as const;
 
 /** The `sequence` of a CANCEL to a provider (PROTOCOL.md §32.1). */

@@ -25,6 +25,28 @@ test("a source's budget bounds the runs of equal calls", async () => {
   assert.ok(length >= 6 && length <= 13, `${length} requests`);
 });
 
+test('equal calls that wait for the budget share the next request, unless they have keys', async () => {
+  for (const [hasKeys, expected] of [
+    [false, 20],
+    [true, 2],
+  ] as const) {
+    const scenario = await start('6/1m');
+    const client = scenario.connect();
+    let answered = 0;
+    for (let count = 0; count < 20; count++) {
+      const options = { params, timeoutMs: 14_000, ...(hasKeys && { execution: `key ${count}` }) };
+      scenario.world.later(700 * count, () =>
+        client.request(LOADED, options).then(
+          () => answered++,
+          () => {},
+        ),
+      );
+    }
+    await scenario.run(30);
+    assert.deepEqual([answered, scenario.requested.length], [expected, 3]);
+  }
+});
+
 test('a caller and a refetch get a request of their own beside that of a subscriber', async () => {
   for (const read of [call, (client: Client) => latestOf(client, LOADED, params, {}, true)]) {
     const scenario = await start('600/1m');

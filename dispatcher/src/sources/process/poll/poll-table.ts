@@ -30,6 +30,8 @@ export class PollTable<Service extends PolledService> {
   private readonly batches = new Map<string, Batch>();
   /** The polls without readers, oldest first. */
   private readonly unused = new Set<Poll>();
+  /** The newest poll with `once` that equal requests may join, by service and params. */
+  private readonly joinable = new Map<string, Poll>();
   private retainedBytes = 0;
   private onceCount = 0;
 
@@ -81,6 +83,19 @@ export class PollTable<Service extends PolledService> {
   }
 
   /**
+   * Like `use`, for a request with `once`. It joins an equal one that has not been sent, whose answer is then newer than
+   * both. The runs of a popular call would otherwise queue up for the budget, one a second.
+   */
+  useUnsent(target: Target<Service>): Poll {
+    const name = nameOf(target);
+    const known = this.joinable.get(name);
+    if (known?.target.service === target.service && known.isUnsent) return known;
+    const poll = this.use(target);
+    this.joinable.set(name, poll);
+    return poll;
+  }
+
+  /**
    * Returns the polls that one request serves when `poll` is due. A list with a single page also serves the poll that
    * reads only this page, and comes first.
    */
@@ -113,6 +128,8 @@ export class PollTable<Service extends PolledService> {
     this.retainedBytes -= poll.bytes;
     this.polls.delete(poll.id);
     this.unused.delete(poll);
+    if (poll.target.service.once && this.joinable.get(nameOf(poll.target)) === poll)
+      this.joinable.delete(nameOf(poll.target));
     if (batched === undefined) this.stopSharing(poll);
     else if (--batched.batch.size === 0) this.batches.delete(batched.batch.id);
   }
@@ -211,6 +228,8 @@ export class PollTable<Service extends PolledService> {
       throw new TrunklineError('LIMIT_EXCEEDED', statistics.reason(`already polling ${maxUrls} URLs`));
   }
 }
+
+const nameOf = ({ service, params }: Target): string => `${service.code} ${writeJson(params)}`;
 
 const sizeOf = (pages: readonly Page[]): number => pages.reduce((sum, { text }) => sum + text.length, 0);
 

@@ -117,6 +117,10 @@ export class Poll {
     return [...this.services.values()].some(({ saveResults }) => saveResults);
   }
 
+  get isUnsent(): boolean {
+    return this.failures === 0 && (this.pass ?? this.pages ?? this.refusal) === undefined;
+  }
+
   /** Whether the poll is idle and healthy, and one request has been enough for it. */
   get canShare(): boolean {
     return (

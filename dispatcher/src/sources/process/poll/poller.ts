@@ -1,4 +1,5 @@
 import type { payload } from '@trunkline/proto/internal';
+import { isShared } from '@trunkline/publisher/internal';
 import type { Spender } from '../budget-queue.js';
 import type { Verdict } from '../error-rules.js';
 import { reactionTo } from '../failures.js';
@@ -118,7 +119,8 @@ export class Poller<Service extends PolledService> implements Spender {
     // A reload can return a stream to a poll that it has left earlier, and whose values are older than its own.
     for (const known of outlet.hasDelivered ? this.table.find({ service, params }) : [])
       if (known.readers.size === 0 && known !== this.lastPolls.get(outlet)) this.table.forget(known);
-    const poll = this.table.use({ service, params });
+    const mayJoin = service.once && isShared(outlet.subscription);
+    const poll = mayJoin ? this.table.useUnsent({ service, params }) : this.table.use({ service, params });
     const hasOtherValue = poll !== this.lastPolls.get(outlet);
     this.lastPolls.set(outlet, poll);
     outlet.expectState();
