@@ -116,6 +116,7 @@ test('a subscriber of a feed that started live gets the response that it has mis
 
 for (const [remedy, options, terms] of [
   ['"keep": "none"', { keep: 'none' }, {}],
+  ['default options', {}, {}],
   ['a ring', { keep: { ring: 1 } }, {}],
   ['the policy disconnect', {}, { overflow: 'disconnect' }],
   ['a live start', {}, { start: 'live' }],
@@ -128,6 +129,7 @@ for (const [remedy, options, terms] of [
     const lines = observe(feed.client(EDGE).subscribe(CODE, terms));
     await feed.advance(1000);
     await feed.send('{"van":"a","n":1}');
+    await feed.advance(1000);
     feed.system.network.links(EDGE)[1]!.cut();
     for (const n of [2, 3]) await feed.send(`{"van":"a","n":${n}}`);
     feed.system.network.restore(EDGE);
