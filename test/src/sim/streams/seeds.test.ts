@@ -82,6 +82,9 @@ for (const seed of [300_385, 300_413, 300_538, 300_826, 301_432]) {
     assertAgreement(1, {}, seed));
 }
 
+test('a node cancels a request that the END of its predecessor has ended (seed 100189)', () =>
+  assertAgreement(1, {}, 100_189));
+
 test('a node still measures its link after the owner has sent a MARK (seed 1759)', () => assertAgreement(1, {}, 1759));
 
 for (const [seed, what] of [
