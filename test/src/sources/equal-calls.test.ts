@@ -47,6 +47,16 @@ test('equal calls that wait for the budget share the next request, unless they h
   }
 });
 
+test("one slow request takes half of its source's concurrency", async () => {
+  const scenario = await start('6000/1m');
+  scenario.slowdown = 8;
+  const client = scenario.connect();
+  for (let count = 0; count < 5; count++) scenario.world.later(1100 * count, () => call(client));
+  scenario.world.later(5000, () => void client.request(LOADED, { params: { id: 'other' } }).catch(() => {}));
+  await scenario.run(6);
+  assert.deepEqual(scenario.requested, ['same', 'same', 'other']);
+});
+
 test('a caller and a refetch get a request of their own beside that of a subscriber', async () => {
   for (const read of [call, (client: Client) => latestOf(client, LOADED, params, {}, true)]) {
     const scenario = await start('600/1m');
