@@ -54,7 +54,7 @@ for (const [where, start] of topologies) {
       });
     }
 
-    const answers = [{ cache: '1m' }, { serves: 'calls', deadline: '1m' }].map((each) => ({ ...each, retry: true }));
+    const answers = [{ cache: '1m' }, { serves: 'calls' }].map((each) => ({ ...each, deadline: '1m', retry: true }));
     for (const options of [{}, { keep: 'last' }, { keep: { ring: 5 } }, ...answers]) {
       test(`an exception ends the stream with ${JSON.stringify(options)}`, async () => {
         const { client, fail, runs } = await failing(start, options);
@@ -72,7 +72,7 @@ for (const [where, start] of topologies) {
       assert.deepEqual([seen.at(-1), runs.length], ['end HANDLER_FAILED', 1]);
     });
 
-    for (const readers of ['caller', 'caller, subscriber', 'subscriber, caller']) {
+    for (const readers of ['caller', 'caller, subscriber']) {
       test(`a caller gets the exception of a stream that was joined by: ${readers}`, async () => {
         const { client, advance, fail, runs } = await failing(start, VALUE);
         let call = { outcome: '' };
@@ -85,6 +85,17 @@ for (const [where, start] of topologies) {
         assert.deepEqual([call.outcome, runs.length], ['HANDLER_FAILED', 1]);
       });
     }
+
+    test('a stream is not retried while a caller waits for the next run', async () => {
+      const { client, advance, fail, runs } = await failing(start, VALUE);
+      const seen = observe(client().subscribe(CODE));
+      await advance(200);
+      const call = outcomeOf(client());
+      await fail();
+      assert.deepEqual([seen.at(-1), call.outcome, runs.length], ['end HANDLER_FAILED', 'pending', 2]);
+      await fail();
+      assert.deepEqual([call.outcome, runs.length], ['HANDLER_FAILED', 2]);
+    });
 
     test('a stream that a caller has opened is retried after the caller has left', async () => {
       const { client, advance, fail } = await failing(start, VALUE);
