@@ -143,15 +143,19 @@ for (const [where, start] of [
   });
 
   test(`a shortened ring fails no call at ${where} or upstream`, async () => {
-    const { client, origin, advance, feed } = await shortenedUpstream();
+    const { client, origin, advance, feed, feeds } = await shortenedUpstream();
     const calls = Promise.all([client(), origin.client()].map((each) => each.request(CODE, { params: 0 })));
     await advance(300);
     feed.respond('4');
     feed.end();
     await advance(300);
+    // Both calls share the next run.
+    feeds[1]!.respond('5');
+    feeds[1]!.end();
+    await advance(300);
     assert.deepEqual(
       (await calls).map((answer) => answer.json()),
-      [4, 4],
+      [5, 5],
     );
   });
 }

@@ -17,13 +17,17 @@ for (const [where, start] of topologies) {
       const { provide, client, advance } = await start({ ...options, ...LATEST }, LATEST);
       const runs = await provide();
       const seen = observe(client().subscribe(CODE));
-      const call = client().request(CODE);
-      for (const burst of ['ab', 'cde']) {
-        await advance(3000);
-        for (const text of burst) runs[0]!.respond(text);
-      }
-      runs[0]!.end();
       await advance(500);
+      const call = client().request(CODE, { timeoutMs: 60_000 });
+      // The call gets the run that follows the subscriber's.
+      for (const index of [0, 1]) {
+        for (const burst of ['ab', 'cde']) {
+          await advance(3000);
+          for (const text of burst) runs[index]!.respond(text);
+        }
+        runs[index]!.end();
+        await advance(500);
+      }
       assert.deepEqual(seen, ['live', 'a', 'b', 'c', ...gaps, 'e', 'end COMPLETED']);
       assert.equal((await call)?.text(), 'e');
     });
