@@ -28,7 +28,7 @@ export function fingerprintsOf(
   const ofService = withoutDefaults(serviceOptions);
   const ofLimits = withoutDefaults(serviceOptions.limits.traits.fields!);
   const ofQueue = withoutDefaults(queueOptions);
-  const hashedServices = services.map(({ kind: _, isFeed: __, once: ___, ...service }) =>
+  const hashedServices = services.map(({ kind: _, isFeed: __, sourceTimeout: ___, ...service }) =>
     ofService({ ...service, limits: ofLimits(service.limits) }),
   );
   const hashedQueues = queues.map((queue) => ({ ...queue, options: ofQueue(queue.options) }));

@@ -36,8 +36,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly inherits?: readonly InheritedOption[];
   /** Set if a feed or a running command has `keep` only by default, so that its responses may be events. */
   readonly isFeed?: true;
-  /** The limits of the service's source, if that answers with `once`. */
-  readonly once?: { readonly timeout: number; readonly concurrency: number };
+  /** The `timeout` of the service's source, if that answers with `once`. */
+  readonly sourceTimeout?: number;
   /** What the providers are declared to send. */
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */
@@ -66,8 +66,8 @@ const CALL_WAIT = 5000;
 const ANSWER_MARGIN = 1000;
 
 /** Returns the longest time that a run may take, in ms, or 0 without a limit. */
-export const runLimit = ({ deadline, once, push }: ServiceDefinition): number =>
-  push ? 0 : (deadline ?? once?.timeout ?? 0);
+export const runLimit = ({ deadline, sourceTimeout, push }: ServiceDefinition): number =>
+  push ? 0 : (deadline ?? sourceTimeout ?? 0);
 
 /** Returns how long a caller must wait for the answer or the missed deadline, in ms, or 0 without a deadline. */
 export function answerTime(service: ServiceDefinition): number {

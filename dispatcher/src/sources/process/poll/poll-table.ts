@@ -20,6 +20,8 @@ interface PollEvents {
   /** The poll's `due` has fired. */
   onDue(poll: Poll): void;
   onForget(poll: Poll): void;
+  /** An equal poll has been forgotten, so this one may have ceased to be crowded. */
+  onRoom(poll: Poll): void;
 }
 
 /** The polls of one source, including those that are only remembered, within the limits on their number and size. */
@@ -30,8 +32,8 @@ export class PollTable<Service extends PolledService> {
   private readonly batches = new Map<string, Batch>();
   /** The polls without readers, oldest first. */
   private readonly unused = new Set<Poll>();
-  /** The newest poll with `once` that equal requests may join, by service and params. */
-  private readonly joinable = new Map<string, Poll>();
+  /** The polls with `once` that equal requests share, by service and params, oldest first. */
+  private readonly equal = new Map<string, Poll[]>();
   private retainedBytes = 0;
   private onceCount = 0;
 
@@ -88,11 +90,25 @@ export class PollTable<Service extends PolledService> {
    */
   useUnsent(target: Target<Service>): Poll {
     const name = nameOf(target);
-    const known = this.joinable.get(name);
+    const known = this.equal.get(name)?.at(-1);
     if (known?.target.service === target.service && known.isUnsent) return known;
     const poll = this.use(target);
-    this.joinable.set(name, poll);
+    this.equal.set(name, [...(this.equal.get(name) ?? []), poll]);
     return poll;
+  }
+
+  /** Whether a poll must wait for earlier equal ones, so that a slow request leaves half of the concurrency to others. */
+  isCrowded(poll: Poll): boolean {
+    const earlier = this.equal.get(nameOf(poll.target))?.indexOf(poll) ?? 0;
+    return earlier >= Math.max(1, Math.floor(this.fetcher.limits.concurrency / 2));
+  }
+
+  private leaveEqual(poll: Poll): void {
+    const name = nameOf(poll.target);
+    const others = this.equal.get(name)?.filter((other) => other !== poll) ?? [];
+    if (others.length > 0) this.equal.set(name, others);
+    else this.equal.delete(name);
+    for (const other of others) if (other.isUnsent) this.events.onRoom(other);
   }
 
   /**
@@ -128,8 +144,7 @@ export class PollTable<Service extends PolledService> {
     this.retainedBytes -= poll.bytes;
     this.polls.delete(poll.id);
     this.unused.delete(poll);
-    if (poll.target.service.once && this.joinable.get(nameOf(poll.target)) === poll)
-      this.joinable.delete(nameOf(poll.target));
+    if (poll.target.service.once) this.leaveEqual(poll);
     if (batched === undefined) this.stopSharing(poll);
     else if (--batched.batch.size === 0) this.batches.delete(batched.batch.id);
   }

@@ -92,6 +92,7 @@ export class Poller<Service extends PolledService> implements Spender {
         this.isQueued(poll) || this.restorer.isAwaited(poll) || poll.pass !== undefined
           ? this.markLate(poll)
           : this.schedule(poll),
+      onRoom: (poll) => this.schedule(poll),
       onForget: (poll) => {
         this.dequeue(poll);
         this.unreachable.delete(poll);
@@ -268,7 +269,7 @@ export class Poller<Service extends PolledService> implements Spender {
   private schedule(poll: Poll): void {
     if (poll.readers.size === 0 || poll.pass !== undefined || poll.refusal !== undefined || this.isQueued(poll)) return;
     if (this.restorer.isAwaited(poll)) return;
-    if (poll.target.service.once && poll.pages !== undefined) return;
+    if (poll.target.service.once && (poll.pages !== undefined || this.table.isCrowded(poll))) return;
     const batch = poll.batched?.batch;
     const wait = this.dueIn(poll);
     if (wait > 0) {
