@@ -5,8 +5,8 @@ import { checkOverload, PLACES, start } from './overload-places.js';
 import { type OverloadScenario, type Place, POLLED } from './overload-scenario.js';
 
 for (const [name, place] of Object.entries(PLACES)) {
-  // The topics of a feed are unsubscribed only after 30 seconds.
-  const seconds = name.startsWith('sendEvery') || place.capacity < 2 ? 60 : 10;
+  // The topics of a feed are unsubscribed only after 30 seconds, and a low capacity gives too few answers in 10.
+  const seconds = name.startsWith('sendEvery') || place.capacity < 3 ? 60 : 10;
   test(`${name}: an overload leaves useful work, and ends`, (t) => checkOverload(t, place, 1, seconds));
 }
 
