@@ -1,8 +1,13 @@
 // The resend of a call whose run has ended gets that run's outcome (PROTOCOL.md §32.2).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Provider } from '@trunkline/publisher/core';
+import { Dispatcher } from '@trunkline/dispatcher';
+import { Connection, silentLog } from '@trunkline/proto/internal';
+import { type Handler, Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
+import { ClusterSimulation } from '../../sim/cluster.js';
+import { noHandlers } from '../../sim/dispatcher-process.js';
+import { configure } from '../../support/memory-dispatcher.js';
 import { relayTo } from '../../support/memory-relays.js';
 import { CENTRE, CODE, EDGE, standalone } from '../../support/topologies.js';
 
@@ -119,3 +124,89 @@ test('a stopping provider waits for the run of a caller that is reconnecting', a
   await advance(12_000);
   assert.deepEqual([await answer, runs.length], ['paid', 1]);
 });
+
+/** Handlers that report progress, and send the result once `done` has resolved. */
+const REPORTERS: Record<string, (done: Promise<void>) => Handler> = {
+  'a generator': (done) =>
+    async function* () {
+      yield 'started';
+      yield 'halfway';
+      await done;
+      yield 'result';
+    },
+  'a final response': (done) => (run) => {
+    run.respond('started');
+    void done.then(() => run.respond('result', { final: true }));
+  },
+  'a response and an end': (done) => (run) => {
+    run.respond('started');
+    void done.then(() => {
+      run.respond('result');
+      run.end();
+    });
+  },
+};
+
+const NODES = { owner: 'tcp://127.0.0.1:7400', other: 'tcp://127.0.0.1:7410' };
+const FRONT = 'tcp://127.0.0.1:7500';
+
+/** Starts a cluster whose provider connects to one node, with an edge in front of the node `entry`. */
+async function startCluster(service: object, handler: Handler, entry: string) {
+  const cluster = new ClusterSimulation(1, { requests: 1, services: [{ code: CODE, ...service }] });
+  await cluster.converge();
+  const { world, network } = cluster;
+  const provider = new Provider();
+  provider.attach(cluster.dial('a'));
+  provider.provide(CODE, handler);
+  const endpoint = (name: string) => {
+    const process = cluster.newProcess(name);
+    return { context: process.context, transport: network.transport(process), log: silentLog };
+  };
+  const configuration = configure([{ code: CODE, providers: [relayTo(entry)] }], { listen: [FRONT] });
+  new Dispatcher({ ...endpoint(FRONT), configuration, handlers: noHandlers })
+    .start()
+    .catch((error) => world.fail(error));
+  const connect = (address: string) => new Client(new Connection({ ...endpoint('caller'), addresses: [address] }));
+  return { network, connect, advance: (ms: number) => world.until(ms, 10, () => false) };
+}
+
+for (const [kind, service] of Object.entries(SERVICES)) {
+  for (const [style, reporter] of Object.entries(REPORTERS)) {
+    for (const [where, address, entry, from, to] of [
+      ['its link to the owner', NODES.owner, NODES.owner, 'caller', NODES.owner],
+      ['its link to another node', NODES.other, NODES.other, 'caller', NODES.other],
+      ['the link between the nodes', NODES.other, NODES.other, NODES.other, NODES.owner],
+      ['its link to an edge of a cluster', FRONT, NODES.other, 'caller', FRONT],
+      ["an edge's link to the owner", FRONT, NODES.owner, FRONT, NODES.owner],
+      ["an edge's link to another node", FRONT, NODES.other, FRONT, NODES.other],
+    ] as const) {
+      test(`a call of the ${kind} service gets the result of ${style} after progress and the loss of ${where}`, async () => {
+        let [runs, finish] = [0, () => {}];
+        const handler = reporter(new Promise((resolve) => (finish = resolve)));
+        const counted: Handler = (run) => {
+          runs++;
+          return handler(run);
+        };
+        const { network, connect, advance } = await startCluster(service, counted, entry);
+        const client = connect(address);
+        await advance(3000);
+        let answer: string | undefined;
+        void call(client).then((text) => (answer = text));
+        await advance(500);
+        const wires = [...network.wires].filter(
+          ({ dialler, acceptor }) => dialler.name === from && acceptor.name === to,
+        );
+        assert.notEqual(wires.length, 0);
+        network.block(from, to);
+        for (const wire of wires) network.break(wire, 1);
+        await advance(300);
+        finish();
+        await advance(1000);
+        assert.equal(answer, undefined);
+        network.unblock(from, to, true);
+        await advance(8000);
+        assert.deepEqual([answer, runs], ['result', 1]);
+      });
+    }
+  }
+}

@@ -92,11 +92,13 @@ export class Model {
     return runs.length - 1;
   }
 
-  answered(call: Call, number: number): void {
+  /** @param number The run that the answer names. A progress message names none. */
+  answered(call: Call, number: number | undefined): void {
     const { request, step, hasKey } = call;
-    const run = request.runs[number]!;
+    const run = number === undefined ? undefined : request.runs[number]!;
     this.pending.delete(call);
-    if (run.step > step) this.count('answers of a later run');
+    if (run === undefined) this.fail('answered', `a call of ${request.name} at ${call.at} returned a progress message`);
+    else if (run.step > step) this.count('answers of a later run');
     else if (hasKey && run.mayHaveKey) this.count('answers of a repeated key');
     else this.fail('fresh', `a call of ${request.name} at ${call.at} was answered by run ${number}, which is older`);
   }

@@ -8,6 +8,9 @@ export const CODES = { declared: 1, provideCall: 2, provide: 3 } as const;
 export type Style = keyof typeof CODES;
 export const STYLES = Object.keys(CODES) as Style[];
 
+/** The default of `drain`, in ms. A stop or a change of owner waits this long for running calls. */
+export const DRAIN = 20_000;
+
 /** The troubles that leave every run at its provider, and every caller at its dispatcher. */
 export const MILD_TROUBLES = [
   'caller reset',
@@ -51,5 +54,5 @@ export function configurationOf({ topology, concurrency }: Scenario, { address, 
           { code: CODES.provideCall },
           { code: CODES.provide },
         ];
-  return configure([...services, { code: 100 + reloads }], { listen: [address] });
+  return configure([...services, { code: 100 + reloads }], { listen: [address], drain: `${DRAIN}ms` });
 }

@@ -1,5 +1,5 @@
 // Calls with default options: no answer is older than its call, bursts share runs, and a resend repeats no run.
-import type { Provider } from '@trunkline/publisher/core';
+import type { Provider, Subscription } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { SimProcess, SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { Network } from '../network.js';
@@ -29,6 +29,8 @@ const BURST = { calls: 20, within: 50, duration: 200 };
 interface Params {
   readonly request: number;
   readonly ms: number;
+  /** Number of responses before the answer, unless `provideCall` serves the request. */
+  readonly progress: number;
 }
 
 interface Target {
@@ -88,9 +90,13 @@ export class CallSimulation {
       if (ms > 0) await new Promise<void>((resolve) => world.later(ms, resolve, process));
       return { run };
     };
-    provider.provideCall(CODES.declared, handle);
+    const report = (call: Subscription) => {
+      for (let step = 0; step < (call.params as Params).progress; step++) call.respond({ step });
+      return handle(call);
+    };
+    provider.provide(CODES.declared, report);
     provider.provideCall(CODES.provideCall, handle);
-    provider.provide(CODES.provide, handle);
+    provider.provide(CODES.provide, report);
   }
 
   /** The first caller uses the outermost tier. */
@@ -105,7 +111,8 @@ export class CallSimulation {
   }
 
   private target(kind: string, ms: number, style = this.world.dice.pick(STYLES), maxRuns?: number): Target {
-    return { style, params: { request: this.model.open(`${kind}, ${style}`, maxRuns), ms } };
+    const progress = this.world.dice.pick([0, 0, 1, 3]);
+    return { style, params: { request: this.model.open(`${kind}, ${style}`, maxRuns), ms, progress } };
   }
 
   private call({ style, params }: Target, delay: number, execution?: string): void {
@@ -116,7 +123,7 @@ export class CallSimulation {
       world.trace(`${process.name} calls request ${params.request}, which takes ${params.ms} ms`);
       client.request(CODES[style], { params, execution, timeoutMs: TIMEOUT }).then(
         (answer) => {
-          const { run } = answer.json() as { run: number };
+          const { run } = answer.json() as { run?: number };
           world.trace(`${process.name} gets run ${run} of request ${params.request}`);
           model.answered(call, run);
         },

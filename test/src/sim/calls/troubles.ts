@@ -1,13 +1,11 @@
 import type { SimProcess } from '../../support/simulated-runtime.js';
 import type { Wire } from '../network.js';
 import { LEASE, TOPOLOGIES } from '../tiers.js';
-import type { Trouble } from './scenario.js';
+import { DRAIN, type Trouble } from './scenario.js';
 import type { CallSimulation } from './simulation.js';
 
 /** The detection of a silent peer, reconnections through all tiers, and a change of owner. */
 const RECOVERY = 23_000 + LEASE;
-/** A stopping dispatcher waits this long for running calls. */
-const DRAIN = 20_000;
 
 /** Starts a trouble, and tells the model for how long it may delay, repeat or fail calls. */
 export function makeTrouble(sim: CallSimulation, trouble: Trouble): void {
