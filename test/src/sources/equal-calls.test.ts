@@ -85,3 +85,19 @@ test('after an invalidation, a key does not rejoin the earlier run', async () =>
     assert.deepEqual(counts, [1, 1, 2]);
   }
 });
+
+for (const retry of [true, false]) {
+  test(`a reload that adds or removes cache leaves a request with retry: ${retry} running`, async () => {
+    const scenario = await start('600/1m');
+    scenario.reload({ retry });
+    await scenario.run(1);
+    scenario.slowdown = 5;
+    const answer = scenario.ask('paid', 20_000);
+    for (const options of [{ retry, cache: '1ms' }, { retry }]) {
+      await scenario.run(1);
+      scenario.reload(options);
+    }
+    await scenario.run(20);
+    assert.deepEqual([await answer, scenario.requested], [true, ['paid']]);
+  });
+}

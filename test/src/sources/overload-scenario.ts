@@ -40,6 +40,19 @@ function configure(services: object[], more?: object): Configuration {
   return parseConfiguration(bytes, { baseDirectory: '/', readKeyFile }).configuration;
 }
 
+/** Returns the dispatcher's configuration, in which the runner is a dynamic provider, and the runner's. */
+function configurationsOf({ source, service, linger }: Place, options: object = {}) {
+  const params = stringParams('id');
+  const services: object[] = [
+    { code: LOADED, params, linger, ...options, source: { ...(source && { name: 'api' }), ...service } },
+  ];
+  if (source !== undefined && 'http' in source)
+    services.push({ code: POLLED, params, source: { name: 'api', path: '/{id}', every: '10s' } });
+  const more = source && { sources: { api: source } };
+  const open = services.map((each) => ({ ...each, providers: 'dynamic' }));
+  return { open: configure(open, more), sources: configure(services, more).sources! };
+}
+
 /** A dispatcher, a runner and clients on the virtual clock, in front of an upstream that answers in about a second. */
 export class OverloadScenario {
   readonly world = new SimulatedRuntime(1);
@@ -51,6 +64,8 @@ export class OverloadScenario {
   /** The upstream begins no work before this time. */
   stalledUntil = 0;
   slowdown = 1;
+  /** Gives the service under load other options. */
+  readonly reload: (options: object) => void;
   private readonly network = new Network(
     this.world,
     { delay: 1, jitter: 3, redial: 100 },
@@ -62,21 +77,13 @@ export class OverloadScenario {
 
   constructor(private readonly place: Place) {
     const { world } = this;
-    const { source, service, linger } = place;
     world.drainsMicrotasks = true;
-    const params = stringParams('id');
-    const services: object[] = [
-      { code: LOADED, params, linger, source: { ...(source && { name: 'api' }), ...service } },
-    ];
-    if (source !== undefined && 'http' in source)
-      services.push({ code: POLLED, params, source: { name: 'api', path: '/{id}', every: '10s' } });
-    const more = source && { sources: { api: source } };
-    const open = services.map((each) => ({ ...each, providers: 'dynamic' }));
+    const initial = configurationsOf(place);
     const [home, host] = [new SimProcess(world, 'dispatcher', {}), new SimProcess(world, 'runner', {})];
     const dispatcher = new Dispatcher({
       context: home.context,
       transport: this.network.transport(home),
-      configuration: configure(open, more),
+      configuration: initial.open,
       handlers: noHandlers,
       log: silentLog,
       date: () => DATE + world.now,
@@ -86,7 +93,12 @@ export class OverloadScenario {
     provider.attach(this.dial(host));
     const log = { ...silentLog, warn: (_: object, message: string) => void this.warnings.push(message) };
     const runner = new SourceRunner(provider, log, { clock: world.clock, timers: host.timers, io: this.io() });
-    runner.update(configure(services, more).sources!);
+    runner.update(initial.sources);
+    this.reload = (options) => {
+      const { open, sources } = configurationsOf(place, options);
+      dispatcher.reload(open, noHandlers);
+      runner.update(sources);
+    };
     this.client = this.connect();
   }
 

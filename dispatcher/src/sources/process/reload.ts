@@ -9,6 +9,12 @@ import type { Leave } from './source.js';
 
 export const isOnce = (service: SourceServiceDefinition): boolean => 'once' in service && service.once === true;
 
+/** Applies a change of `cache` in place. It affects only how a request ends, and is no reason to interrupt one. */
+export function adoptCaching(previous: SourceServiceDefinition, next: SourceServiceDefinition): void {
+  if ('isCached' in next) Object.assign(previous, { isCached: next.isCached });
+  else Reflect.deleteProperty(previous, 'isCached');
+}
+
 /** Whether streams can move to a new definition. Otherwise the dispatcher must request them again. */
 export function canMove(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
   // The dispatcher discards what it has retained when these options change.

@@ -12,7 +12,7 @@ import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
-import { canMove, isOnce, rejoin } from './reload.js';
+import { adoptCaching, canMove, isOnce, rejoin } from './reload.js';
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
@@ -262,6 +262,7 @@ export class SourceRunner implements Reporter {
   private adapt(served: Served, definition: SourceServiceDefinition, isAfresh: boolean): boolean {
     const { definition: previous, running, outlets } = served;
     const shared = 'source' in definition ? this.shared.get(definition.source)! : undefined;
+    adoptCaching(previous, definition);
     if (isDeepStrictEqual(previous, definition) && (shared ?? running) === running && !isAfresh) return true;
     if (!canMove(previous, definition)) return false;
     served.definition = definition;
