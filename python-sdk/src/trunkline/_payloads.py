@@ -137,6 +137,7 @@ class Accepted(Payload):
     no_permanent: bool = False
     skips: bool = False
     quiet: bool = False
+    offered_call: bool = False
 
 
 @dataclass

@@ -232,6 +232,24 @@ for (const [where, start] of topologies) {
       await finish(runs, topology);
       assert.deepEqual([value(), runs.length], ['run 1', 2]);
     });
+
+    test(`a refetch does not join an accepted run of a service that ${kind} calls ${where}`, async () => {
+      const topology = await start(service);
+      const { client, advance } = topology;
+      const runs = await provide(topology);
+      const values = [];
+      for (let count = 0; count < 3; count++) {
+        values.push(refetch(client()));
+        await advance(2000);
+        runs.at(-1)!.respond('progress');
+        await advance(300);
+      }
+      await finish(runs, topology);
+      assert.deepEqual(
+        values.map((value) => value()),
+        ['run 0', 'run 1', 'run 2'],
+      );
+    });
   }
 
   test(`a refetch joins an endless stream ${where}`, async () => {
