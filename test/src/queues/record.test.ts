@@ -95,3 +95,19 @@ test('a slow store applies backpressure to the recorded provider, without loss a
   assert.equal(taken, 1000);
   assert.equal(system.server.owner.queues.find(QUEUE)!.depth, 1000);
 });
+
+test('a call after an invalidation does not join a recorded run that began before it, and both are recorded', async () => {
+  const service = { code: 1, cache: '1m', deadline: '1m', record: { queue: QUEUE, params: [1] } };
+  const system = await startQueueSystem({}, [service]);
+  const runs: Request[] = [];
+  system.provider().provide(1, (run) => void runs.push(run));
+  await stored(system);
+  const client = system.client();
+  await Promise.all([client.request(0, { params: { do: 'invalidate', code: 1 } }), system.advance(100)]);
+  const later = client.request(1, { params: 1 });
+  await system.advance(100);
+  for (const [index, run] of runs.entries()) run.respond(`run ${index}`, { final: true });
+  await system.advance(3000);
+  const { depth } = system.server.owner.queues.find(QUEUE)!;
+  assert.deepEqual([(await later).text(), depth, runs.length], ['run 1', 2, 3]);
+});

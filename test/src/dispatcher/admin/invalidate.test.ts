@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CENTRE, CODE, observe, standalone } from '../../support/topologies.js';
+import { Client } from '@trunkline/subscriber/core';
+import { relayTo } from '../../support/memory-relays.js';
+import { CENTRE, CODE, EDGE, observe, standalone } from '../../support/topologies.js';
 
 type Topology = Awaited<ReturnType<typeof standalone>>;
 
@@ -129,4 +131,47 @@ test('a request gets a new call even if its client has not heard of the invalida
   requests[1]?.respond('new', { final: true });
   await topology.advance(300);
   assert.deepEqual(await Promise.all(reads), ['old', 'old', 'new']);
+});
+
+const silent = () => new Promise<void>(() => {});
+const call = (client: Client) => client.request(CODE).then((message) => message.text());
+
+/** Starts a run at a central dispatcher without a cache, for a caller at an edge with one. */
+async function cachingEdge() {
+  const { system, provide, advance } = await standalone({ serves: 'calls', deadline: '1m' });
+  const runs = await provide(silent);
+  const edge = await system.start(EDGE, [{ code: CODE, cache: '5m', providers: [relayTo(CENTRE)] }]);
+  const client = new Client(system.dial(EDGE));
+  const first = call(client);
+  await advance(500);
+  const invalidate = () => Promise.all([edge.admin.ask(OPERATOR, { do: 'invalidate', code: CODE }), advance(10)]);
+  const finish = async () => {
+    for (const [index, run] of runs.entries()) run.respond(`run ${index}`, { final: true });
+    await advance(500);
+  };
+  return { network: system.network, runs, client, first, advance, invalidate, finish };
+}
+
+test('after an invalidation, a subscriber fills the cache of an edge from a new run', async () => {
+  const { runs, client, first, advance, invalidate, finish } = await cachingEdge();
+  await invalidate();
+  observe(client.subscribe(CODE));
+  await advance(2000);
+  await finish();
+  const later = call(client);
+  await advance(500);
+  assert.deepEqual([await first, await later, runs.length], ['run 0', 'run 1', 2]);
+});
+
+test('an invalidation at an edge without its link keeps later callers from the run that it rejoins', async () => {
+  const { network, runs, client, first, advance, invalidate, finish } = await cachingEdge();
+  network.links(CENTRE).at(-1)!.cut();
+  await advance(500);
+  await invalidate();
+  const later = call(client);
+  await advance(500);
+  network.restore(CENTRE);
+  await advance(5000);
+  await finish();
+  assert.deepEqual([await first, await later, runs.length], ['run 0', 'run 1', 2]);
 });
