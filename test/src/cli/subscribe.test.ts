@@ -199,7 +199,7 @@ test('reload accepts the send handler leastLoaded, unless a new module replaces 
 });
 
 test('reload applies a changed file and reports the changes or the errors', async (context) => {
-  const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }] });
+  const daemon = await startDaemon(context, { services: [{ code: 1, name: 'one' }], drain: '20s' });
   const reload = async (...more: string[]) => {
     const command = trunklineInProcess(context, ['reload', '--dispatcher', daemon.address, ...more]);
     return { exit: await command.exited, out: command.out, err: command.err };

@@ -22,8 +22,8 @@ test('offers codes and ranges immediately and after each reconnect, and withdraw
   await world.settle();
   const offers = dispatcher.of('OFFER').map((message) => ({ ...read(payload.offer, message) }));
   assert.deepEqual(offers, [
-    { codes: [1], ranges: [] },
-    { codes: [], ranges: [10, 20] },
+    { codes: [1], ranges: [], provider: 0 },
+    { codes: [], ranges: [10, 20], provider: 0 },
   ]);
   dispatcher.take();
   const states = watch(provider);
@@ -32,7 +32,10 @@ test('offers codes and ranges immediately and after each reconnect, and withdraw
   network.restore(ADDRESS);
   await world.advance(10_000);
   assert.deepEqual(states, ['disconnected', 'connected']);
-  assert.deepEqual({ ...read(payload.offer, dispatcher.of('OFFER')[0]) }, { codes: [1], ranges: [10, 20] });
+  assert.deepEqual(
+    { ...read(payload.offer, dispatcher.of('OFFER')[0]) },
+    { codes: [1], ranges: [10, 20], provider: 0 },
+  );
   await provided.withdraw();
   await provided.withdraw();
   await world.settle();

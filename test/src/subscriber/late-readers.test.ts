@@ -65,7 +65,10 @@ for (const options of [{ overflow: 'disconnect' }, { overflow: 'block' }, { retu
   });
 }
 
-for (const service of [{ cache: '1m' }, { serves: 'calls', deadline: '1m' }]) {
+for (const service of [
+  { cache: '1m', deadline: '1m' },
+  { serves: 'calls', deadline: '1m' },
+]) {
   test(`a reader of an answer never skips (${JSON.stringify(service)})`, async () => {
     const { numbers, gaps } = await pausing(alone, service, 7000, { overflow: 'latest' });
     assert.deepEqual([numbers.length, gaps], [90, []]);

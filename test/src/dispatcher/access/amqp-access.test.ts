@@ -103,6 +103,10 @@ test('AMQP logins count against sessionsPerSecond, whether or not they succeed',
 test('failed HTTP logins count against sessionsPerSecond, and successful ones do not', async (t) => {
   for (const isBasic of [true, false]) {
     const daemon = await SecuredDaemon.start(t, [], { ...withApp('all'), limits: { sessionsPerSecond: 1 } });
+    // The quota must not refill between the requests, however long they take.
+    const { core } = daemon.local.dispatcher;
+    const now = core.now();
+    Reflect.set(core.limits, 'clock', { now: () => now });
     const statuses = async (password: string) => {
       const request = () =>
         isBasic ? daemon.manage(`admin:${password}`, 'GET', 'whoami') : daemon.get(password, '/api/me');

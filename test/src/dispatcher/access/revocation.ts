@@ -131,6 +131,7 @@ function testRevocation(title: string, { token, revoke, except }: Revocation): v
 
     await revoke(t, daemon, user);
     const deadline = tick + TICKS_PER_SECOND;
+    await until(() => tick >= deadline, 'a second of ticks has passed', Number.POSITIVE_INFINITY);
     // The bystander shows that messages and updates still flow, so the user would have received some as well.
     await allInUse(bystanderUses, deadline);
     await allInUse(bystanderUses, tick + 1);
