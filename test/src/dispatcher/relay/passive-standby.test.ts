@@ -26,7 +26,13 @@ for (const kind of ['relay', 'static'] as const) {
   for (const [behavior, handler] of Object.entries(passive)) {
     if (kind === 'relay' && behavior === 'accepts') continue;
     test(`${kind}: the primary gets a stream back from a standby that ${behavior}`, async () => {
-      for (const options of [{}, { keep: 'lastPerKey' }, { retry: true }, { deadline: '1s' }, { cache: '1m' }]) {
+      for (const options of [
+        {},
+        { keep: 'lastPerKey' },
+        { retry: true },
+        { deadline: '1s' },
+        { cache: '1m', deadline: '1h' },
+      ]) {
         for (const warmUp of [500, 20_000]) {
           const { world, client, serve, runs, entries } = await start(kind, options, options);
           await serve(B, handler);
