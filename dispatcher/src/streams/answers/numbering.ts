@@ -83,8 +83,11 @@ export class RelayedRuns {
   }
 }
 
-/** Whether the stream runs beside that of the subscribers, whose numbering it must neither take nor replace. */
-const runsBeside = ({ run, hasOnlyCallers, isDetached }: Stream): boolean =>
-  hasOnlyCallers || (run !== undefined && isDetached);
+/**
+ * Whether the stream runs beside that of the subscribers, whose numbering it must neither take nor replace. One that
+ * replays a kept outcome is never requested.
+ */
+const runsBeside = ({ run, hasOnlyCallers, isDetached, wasRequested }: Stream): boolean =>
+  hasOnlyCallers || (isDetached && (run !== undefined || !wasRequested));
 
 const keyOf = ({ code, params }: Stream): number => hashOf(`${code} ${params}`);
