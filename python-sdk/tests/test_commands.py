@@ -90,7 +90,7 @@ async def test_scripted_resends_keep_their_id_order_and_origin_unless_they_count
         assert first.requests() == [(each, b"") for each in range(1, 6)]
         first.bye(3)
         second = Script(client)
-        assert second.requests() == [(1, first.nonce), (2, b""), (3, b""), (4, first.nonce), (5, b"")]
+        assert second.requests() == [(1, first.nonce), (2, b""), (3, b""), (4, first.nonce), (5, first.nonce)]
         second.bye()
         Script(client).bye(1)
         assert Script(client).requests()[:3] == [(1, first.nonce), (2, second.nonce), (3, second.nonce)]

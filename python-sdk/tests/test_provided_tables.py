@@ -241,6 +241,6 @@ async def test_a_merged_table_names_the_outage_that_it_waits_for(start_dispatche
         failing, _ = await open_table(other, 1)
         await working.replace({"a": 1})
         failing.stale("down")
-        await until(lambda: seen.reason.endswith("stale provider: down"))
+        await until(lambda: seen.reason == "down")
         await failing.replace({"b": 2})
         await shows(seen, "live", {"a": 1, "b": 2})

@@ -89,6 +89,9 @@ class Request(Payload):
     origin: bytes = b""
     user_verified: bool = False
     accepted_before: bool = False
+    next_run: bool = False
+    refetch: bool = False
+    stream: bytes = b""
 
 
 @dataclass
@@ -193,6 +196,7 @@ class Offer(Payload):
     ranges: list[int] = field(default_factory=list)
     declared: bool = False
     calls: list[int] = field(default_factory=list)
+    provider: int = 0
 
 
 @dataclass
