@@ -1,7 +1,7 @@
 // After a message that it cannot read, a source fetches the state that the message may have changed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CODE } from '../support/topologies.js';
+import { CENTRE, CODE, EDGE } from '../support/topologies.js';
 import { FEEDS, FeedSystem } from './feed-system.js';
 
 const SUBSCRIBED = { ...FEEDS['a WebSocket'], subscribe: { op: 'add' }, unsubscribe: { op: 'drop' } };
@@ -49,6 +49,21 @@ for (const [name, source] of [...TABLES, ['a command', { ...FEEDS['a command'], 
     assert.match(table.reason, /has lost a message, and waits/);
     await feed.advance(20_000);
     assert.deepEqual([live, feed.system.warnings], [['a'], []]);
+  });
+
+  test(`the table of ${name} is stale for every reader after each unreadable message`, async () => {
+    const { feed } = await withRows();
+    const subscribe = (address: string) => feed.client(address).subscribe(CODE, {}, () => {});
+    const [table, ...readers] = [feed.client(EDGE).table(CODE), subscribe(CENTRE), subscribe(EDGE)] as const;
+    const states = () => [table.status, ...readers.map(({ state }) => state)];
+    for (let round = 0; round < 3; round++) {
+      await feed.advance(20_000);
+      assert.deepEqual(new Set(states()), new Set(['live']), `round ${round}`);
+      await feed.send('{"id":"a","eta":NaN}');
+      readers.push(subscribe(CENTRE), subscribe(EDGE));
+      await feed.advance(900 * 2 ** round);
+      assert.deepEqual(new Set(states()), new Set(['stale']), `round ${round}: ${states()}`);
+    }
   });
 
   test(`the table of ${name} backs off from regular unreadable messages, and follows its changes`, async () => {
