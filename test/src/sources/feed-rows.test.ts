@@ -52,6 +52,27 @@ for (const [name, source] of Object.entries(SOURCES)) {
     await feed.restartDispatcher();
     assert.equal(view(), 'live ');
   });
+
+  test(`an edge keeps the rows from ${name} that sends only changes, with a gap for an outage of its link`, async () => {
+    const { feed, move, view, shown } = await withRows({ source, loadWait: '0s' }, EDGE);
+    let gaps = 0;
+    feed
+      .client(EDGE)
+      .subscribe(CODE, { params: { id: 1 } }, () => {})
+      .on('gap', () => gaps++);
+    await feed.advance(100);
+    feed.system.network.cut(CENTRE);
+    await feed.advance(2000);
+    feed.system.network.restore(CENTRE);
+    await feed.advance(30_000);
+    assert.deepEqual([view(), gaps > 0], ['live a,road b,depot', true]);
+    await move('a', 'bridge');
+    assert.equal(view(), 'live a,bridge b,depot');
+    assert.ok(
+      shown.every((each) => each.endsWith('b,depot')),
+      String(shown),
+    );
+  });
 }
 
 test('the rows of an event stream that resumes stay live', async () => {

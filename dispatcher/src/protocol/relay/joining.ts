@@ -1,7 +1,13 @@
 // What an upstream dispatcher's ACCEPTED means for the answer and the retained state of the local stream.
 import type { payload } from '@trunkline/proto/internal';
 import { announceReplaced } from '../../streams/delivery/skipping.js';
-import { beginRun, reportOwnLoss, reportUnknownGap, stopRepeating } from '../../streams/status/continuity.js';
+import {
+  beginRun,
+  reportOwnLoss,
+  reportUnknownGap,
+  retainsState,
+  stopRepeating,
+} from '../../streams/status/continuity.js';
 import { expectFirstEvent } from '../../streams/status/event-runs.js';
 import type { Stream } from '../../streams/stream.js';
 import type { Continuation } from './relay-request.js';
@@ -28,13 +34,17 @@ export function joinUpstream(stream: Stream, { answer, partial, table }: Accepta
   if (stream.isTable && !table) history!.markIncomplete(stream.sequence);
 }
 
+const relaysChanges = (stream: Stream): boolean => retainsState(stream) && stream.completeness?.relaysChanges === true;
+
 /** Applies the acceptance of a stream that has been served before. */
 export function rejoinUpstream(stream: Stream, { answer, partial, table }: Acceptance, how: Continuation): void {
   const { history, hasBegun } = stream;
   const isLost = how === 'lost' || how === 'refiltered';
   // The new filter may hide retained keys, and an upstream dispatcher without a table cannot say which.
   if (how === 'refiltered' && !table) history?.forgetKeys(stream.sequence);
-  if (isLost) reportOwnLoss(stream);
+  // A new stream of a feed of changes does not repeat those that the retained rows have missed.
+  const missesChanges = how === 'restarted' && hasBegun && table && stream.isTable && relaysChanges(stream);
+  if (isLost || missesChanges) reportOwnLoss(stream);
   if (isLost) expectFirstEvent(stream);
   if (how !== 'continued') beginRun(stream);
   const log = stream.answerLog;
