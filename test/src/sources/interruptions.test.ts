@@ -86,7 +86,7 @@ test('a silent feed is stale before its connection has ended', () => {
   const context = { clock, timers: new Timers(clock), log: silentLog, redact: String };
   const parts = { context, statistics: new SourceStatistics('api', context), retained: { bytes: 0 } };
   const topics = new Topics({ retention: { keep: 'last', maxKept: undefined } }, parts);
-  const reader = { read: () => new Promise<undefined>(() => {}), prepareRenewal: () => false, delayAfter: () => 1000 };
+  const reader = { read: () => new Promise<undefined>(() => {}), delayAfter: () => 1000 };
   new Feed(reader, topics, { ...parts, service: {}, silence: 5000 }).expectData();
   now = 5000;
   context.timers.advance();

@@ -30,7 +30,7 @@ for (const [name, source] of Object.entries(SOURCES)) {
 
 const TABLES = Object.entries(SOURCES).map(([name, source]): [string, object] => [name, { ...source, messages: ROWS }]);
 
-for (const [name, source] of [...TABLES, ['a command', { ...FEEDS['a command'], ...ROWS }] as const]) {
+for (const [name, source] of TABLES) {
   async function withRows() {
     const feed = await FeedSystem.start({ source });
     feed.initial = [row('a'), row('b')];
@@ -88,3 +88,24 @@ test('neither a greeting nor a value that follows an unreadable message causes a
   await feed.advance(30_000);
   assert.deepEqual([subscription.state, feed.starts], ['live', 1]);
 });
+
+for (const [name, selection] of Object.entries({ 'with removals': ROWS, 'without removals': { key: '/id' } })) {
+  test(`a status line of a command ${name} is a gap that leaves its table live`, async () => {
+    const feed = await FeedSystem.start({ source: { ...FEEDS['a command'], ...selection } });
+    feed.initial = [row('a'), row('b')];
+    const tables = [CENTRE, EDGE].map((address) => feed.client(address).table(CODE));
+    let gaps = 0;
+    feed
+      .client()
+      .subscribe(CODE, {}, () => {})
+      .on('gap', () => gaps++);
+    await feed.advance(5000);
+    for (let cycle = 1; cycle <= 5; cycle++) {
+      await feed.send('# cycle ok');
+      await feed.send(row('a'));
+      await feed.advance(3000);
+      for (const table of tables) assert.deepEqual([table.status, table.size], ['live', 2]);
+      assert.deepEqual([gaps, feed.starts], [cycle, 1]);
+    }
+  });
+}

@@ -12,7 +12,7 @@ import { Topics } from '../feed/topics.js';
 import type { Exited } from '../io.js';
 import { maxKeysOf, type Outlet } from '../outlet.js';
 import { compileMatch } from '../pointer.js';
-import { Selector, traceItems, unreadable } from '../selector.js';
+import { type Misfit, Selector, traceItems, unreadable } from '../selector.js';
 import { SourceError, Timeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
 import { LineWait } from './line-wait.js';
@@ -23,6 +23,8 @@ import { sendLine } from './response.js';
 const KILLED = 128;
 /** Time after which a restarted command that does not usually begin with output counts as working, in ms. */
 const WORKS_AFTER = 3000;
+/** Commands print status lines between their rows, and have no module that could skip them. */
+const TEXT_LINE: Misfit = { ...unreadable('a line is not JSON'), isKeyless: true };
 
 interface CommandParts extends FeedParts {
   readonly commands: Commands;
@@ -89,10 +91,6 @@ export class CommandFeed implements FeedReader {
 
   delayAfter(failures: number): number {
     return backoffDelay(this.service.retry || retryBackoff.read({}), failures, Math.floor(Math.random() * 2 ** 24));
-  }
-
-  prepareRenewal(isTable: boolean): boolean {
-    return isTable;
   }
 
   async read(signal: AbortSignal): Promise<Verdict | undefined> {
@@ -169,7 +167,7 @@ export class CommandFeed implements FeedReader {
     const { selector, topics } = selection;
     const document = parseDocument(line);
     if (document === undefined && isKeepalive(textOf(line))) return undefined;
-    const items = document ? selector.select(document) : [unreadable('a line is not JSON')];
+    const items = document ? selector.select(document) : [TEXT_LINE];
     traceItems(context, items);
     if (document === undefined) topics.deliver(items!);
     else {

@@ -33,7 +33,7 @@ export interface FeedReader {
   /** Returns the delay after a number of consecutive failures, in ms. */
   delayAfter(failures: number): number;
   /** Makes the next connection begin with the state. Returns false if it might repeat events instead. */
-  prepareRenewal(isTable: boolean): boolean;
+  prepareRenewal?(isTable: boolean): boolean;
 }
 
 interface Setting {
@@ -145,7 +145,7 @@ export class Feed {
     const { torn = [] } = this.output;
     const { once, retry } = this.setting.service;
     if (torn.length === 0 || once || retry === false) return false;
-    if (!this.reader.prepareRenewal(torn.some(({ isTable }) => isTable))) return false;
+    if (!this.reader.prepareRenewal?.(torn.some(({ isTable }) => isTable))) return false;
     if (this.isConnected) this.abort(new SourceError(RENEWING));
     return true;
   }

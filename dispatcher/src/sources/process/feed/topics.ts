@@ -183,7 +183,7 @@ export class Topics implements FeedOutput {
     if (isSuspect && isUnreadable) this.missed(problem);
     else if (isSuspect) this.setProblem(reason);
     // A greeting precedes the state, and would come again.
-    if (isUnreadable && this.hasItems) {
+    if (isUnreadable && !isKeyless && this.hasItems) {
       for (const state of this.all()) state.tear();
       this.onTorn();
     }
