@@ -48,7 +48,7 @@ export interface ProvidedTable<Params = unknown, Row = unknown> {
   replace(entries: Rows<readonly [RowKey, Row]>): Promise<void>;
   /** Adds or updates a row. Only `replace` makes a table live, so nothing is sent before it or after `stale`. */
   set(key: RowKey, row: Row, options?: RowOptions): void;
-  /** Deletes a row, if the table has it. */
+  /** Deletes a row, if the table has it. In a table that merges several providers, it may be from an earlier call. */
   delete(key: RowKey): void;
   /**
    * Reports that the rows may be outdated. Subscribers keep them, and are stale until the next `replace`.

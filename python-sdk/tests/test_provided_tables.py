@@ -244,3 +244,21 @@ async def test_a_merged_table_names_the_outage_that_it_waits_for(start_dispatche
         await until(lambda: seen.reason == "down")
         await failing.replace({"b": 2})
         await shows(seen, "live", {"a": 1, "b": 2})
+
+
+@in_loop
+async def test_a_provider_of_a_merged_table_deletes_the_rows_of_its_earlier_run(start_dispatcher):
+    address = start_dispatcher(services=[{"code": 1, "keep": "lastPerKey", "sendHandler": "all"}]).address
+    async with trunkline.connect(address) as client:
+        north, seen = await open_table(client, 1)
+        await north.replace({"north": 1})
+        async with trunkline.connect(address) as other:
+            south, _ = await open_table(other, 1)
+            await south.replace({"a": 1, "b": 1})
+            await shows(seen, "live", {"north": 1, "a": 1, "b": 1})
+        async with trunkline.connect(address) as other:
+            south, _ = await open_table(other, 1)
+            south.delete("a")
+            await south.replace({"c": 1})
+            south.delete("b")
+            await shows(seen, "live", {"north": 1, "c": 1})

@@ -109,7 +109,7 @@ class ProvidedTable(Generic[Body]):
         self._change(key, row)
 
     def delete(self, key: RowKey) -> None:
-        """Deletes a row, if the table has it."""
+        """Deletes a row, if the table has it. In a table that merges providers, it may be from an earlier call."""
         self._change(key, Response(removed=True))
 
     def stale(self, reason: str) -> None:

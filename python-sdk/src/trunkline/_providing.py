@@ -7,6 +7,7 @@ from . import _cancellation
 from . import _payloads as payloads
 from ._cleanups import Cleanups
 from ._connection import ConnectOptions
+from ._content import REMOVED
 from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
 from ._handlers import Handler
 from ._messages import traced_request
@@ -181,6 +182,7 @@ class Provider:
             execution=request.execution or None,
         )
         upstream.is_per_user = request.declared.endswith(" per user")
+        upstream.is_merged = bool(frame.flags & REMOVED)
         upstream.start(handler)
         return upstream
 

@@ -9,6 +9,8 @@ MAX_ROWS = 1_000_000
 MAX_MEBIBYTES = 256
 # A row is held as its encoded response.
 ABSENT = b""
+# Stands for the row that an earlier run may have left in a merged table. It equals no encoded row.
+UNKNOWN = b"?"
 
 
 class TableTooLargeError(TrunklineError):
@@ -102,6 +104,13 @@ class Differences:
     def put(self, key: str, row: bytes) -> None:
         self._note(key, self.rows.get(key), row)
         self.rows.put(key, row)
+
+    def doubt(self, key: str) -> None:
+        """Makes a key be sent, whatever this run has sent of it."""
+        self.unsent[key] = UNKNOWN
+        # A `replace` can leave a deletion and a new key unsent for each row.
+        if len(self.unsent) > 2 * MAX_ROWS + 1:
+            raise _too_large()
 
     def _note(self, key: str, old: bytes, new: bytes) -> None:
         if old != new and self.unsent.setdefault(key, old) == new:

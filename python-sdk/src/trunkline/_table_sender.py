@@ -22,8 +22,9 @@ LIVE = payloads.Status("live")
 class TableSender:
     """Any thread may change the rows. Only the event loop calls `run`, `flush` and `announce_load`."""
 
-    def __init__(self, session: Session, route: Route) -> None:
+    def __init__(self, session: Session, route: Route, *, is_merged: bool) -> None:
         self.has_answered = False
+        self._is_merged = is_merged
         self._session = session
         self._route = route
         self._loop = asyncio.get_running_loop()
@@ -70,6 +71,8 @@ class TableSender:
     def put(self, key: str, row: bytes) -> None:
         with self._lock:
             self._pending.record(key, row)
+            if self._is_merged and row == ABSENT:
+                self._table.doubt(key)
             if self._state == "live":
                 self._table.put(key, row)
                 self._wake()

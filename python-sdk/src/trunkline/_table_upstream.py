@@ -24,7 +24,7 @@ class _SetupError(TrunklineError):
 
 class TableUpstream(Upstream):
     def start(self, handler: Handler) -> None:
-        self.sender = TableSender(self._session, self.route)
+        self.sender = TableSender(self._session, self.route, is_merged=self.is_merged)
         self.handler_thread: threading.Thread | None = None
         self._loop = asyncio.get_running_loop()
         self._tasks: set[asyncio.Future[Any]] = set()

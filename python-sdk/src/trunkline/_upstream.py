@@ -81,6 +81,8 @@ class Upstream:
         self.execution = execution
         # Whether the dispatcher has set the param `user`.
         self.is_per_user = False
+        # Whether the stream is a table that merges several providers.
+        self.is_merged = False
         self.is_accepted = False
         self.is_over = False
         # Whether the next handler of the request does not wait for this one, which may hang or is a command.

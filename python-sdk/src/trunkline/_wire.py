@@ -74,6 +74,7 @@ class Frame(NamedTuple):
     route: Route
     body: bytes
     size: int
+    flags: int = 0
 
 
 @dataclass(slots=True)
@@ -135,7 +136,7 @@ def split_batch(batch: bytes, max_message: int) -> list[Frame | Run]:
             run.size += length
         else:
             run = None
-            items.append(Frame(kind >> 8, Route(code, line, sequence, generation), batch[body_at:end], length))
+            items.append(Frame(kind >> 8, Route(code, line, sequence, generation), batch[body_at:end], length, flags))
         if end == total:
             return items
         at = end

@@ -307,3 +307,32 @@ test('an exception during a shutdown of the dispatcher does not end a subscripti
   await system.advance(1000);
   assert.equal(plain.state, 'disconnected');
 });
+
+for (const [sendHandler, expected] of [
+  ['all', ['-a', 'c', 'd', '-b', '-e']],
+  ['failover', ['c', 'd']],
+] as const) {
+  test(`a key that the call has not sent gets a tombstone only in a merged table: ${sendHandler}`, async () => {
+    const { system, connect, calls, call, table } = await start(undefined, { sendHandler });
+    if (sendHandler === 'all') {
+      await call.replace(rows({ north: 1 }));
+      const earlier = connect();
+      await system.advance(100);
+      await calls[1]!.replace(rows({ a: 1, b: 1 }));
+      await system.advance(100);
+      void earlier.close();
+      connect();
+      await system.advance(100);
+    }
+    const keys = await listen(system);
+    const restarted = calls.at(-1)!;
+    restarted.delete('a');
+    restarted.delete('c');
+    await restarted.replace(rows({ c: 1, d: 1 }));
+    restarted.delete('b');
+    restarted.delete('e');
+    await system.advance(100);
+    assert.deepEqual(keys, expected);
+    assert.deepEqual([table.status, table.has('a'), table.has('b')], ['live', false, false]);
+  });
+}
