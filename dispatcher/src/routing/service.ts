@@ -96,3 +96,7 @@ export interface RecordDefinition {
   /** Params of the streams that are recorded even when they have no subscribers. */
   readonly params: readonly unknown[];
 }
+
+/** Each snapshot of an upstream dispatcher replaces all rows, including those of the other providers. */
+export const UNMERGEABLE_TABLE =
+  'an edge cannot merge the table of an upstream dispatcher with others; give each dispatcher its own service code, or use "sendHandler": "failover" if they have the same rows';

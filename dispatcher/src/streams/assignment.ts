@@ -1,6 +1,8 @@
 import type { Provider } from '../providers/provider.js';
 import { Upstream } from '../providers/upstream.js';
+import { UNMERGEABLE_TABLE } from '../routing/service.js';
 import { leavePush } from './pushed.js';
+import { mergesRelayedTable } from './status/merged.js';
 import { watchOutage } from './status/outage.js';
 import type { Stream } from './stream.js';
 
@@ -20,7 +22,13 @@ export function assignProviders(
   leavePush(stream);
   if (remote !== undefined) stream.source?.cancelRetry();
   else if (stream.source?.isBackingOff || stream.service.answers?.serve(stream)) return;
-  for (const provider of remote ?? stream.service.choose(stream, without)) {
+  const chosen = remote ?? stream.service.choose(stream, without);
+  // Until an upstream dispatcher is connected, the inherited kind is unknown.
+  if (chosen.length > 0 && mergesRelayedTable(stream)) {
+    stream.end({ code: 'OPTION_INVALID', message: UNMERGEABLE_TABLE });
+    return;
+  }
+  for (const provider of chosen) {
     if (stream.upstreamOf(provider) === undefined) stream.addUpstream(new Upstream(stream, provider));
     // A custom send handler may choose several providers.
     if (stream.command !== undefined) break;

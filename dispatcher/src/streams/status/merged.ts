@@ -10,3 +10,11 @@ export function missingPart({ service, code, upstreams, isNumberedElsewhere }: S
   if (node === undefined) return undefined;
   return `a provider is connected to node ${node}, but not to the node that merges this stream: connect every provider to all nodes, with the option "everywhere"`;
 }
+
+/** Whether the stream is a table that would merge the rows of an upstream dispatcher with others. */
+export function mergesRelayedTable(stream: Stream): boolean {
+  const { sendHandler, definition } = stream.service;
+  const { inherits, providers } = definition;
+  const hasSeveral = providers !== 'dynamic' && providers.length > 1;
+  return sendHandler.joins === true && stream.isTable && inherits !== undefined && hasSeveral;
+}

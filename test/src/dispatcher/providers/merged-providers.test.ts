@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { ClusterSimulation } from '../../sim/cluster.js';
-import { CENTRE, CODE, dial, observe, standalone, topologies } from '../../support/topologies.js';
+import { relayTo } from '../../support/memory-relays.js';
+import { CENTRE, CODE, dial, EDGE, observe, standalone, topologies } from '../../support/topologies.js';
+import { expectLines, linesOfServices } from '../config/helpers.js';
 
 const TABLE = { keep: 'lastPerKey', sendHandler: 'all' };
 
@@ -90,3 +92,36 @@ test('merged events are stale while one provider is silent, and live with a gap 
   await advance(1000);
   assert.deepEqual(seen.slice(-2), ['gap 0 source', 'live']);
 });
+
+const OTHER_CENTRE = 'tcp://127.0.0.1:7420';
+
+test('check refuses a table that merges upstream dispatchers', () => {
+  const providers = [relayTo(EDGE), relayTo(OTHER_CENTRE)];
+  expectLines(linesOfServices({ code: CODE, ...TABLE, providers }), [/keep: an edge cannot merge .* own service code/]);
+  expectLines(linesOfServices({ code: CODE, ...TABLE, providers: providers.slice(1) }), []);
+});
+
+for (const delay of [0, 3000]) {
+  test(`an edge merges events, and ends an inherited table that opens ${delay} ms after its start`, async () => {
+    const { system, advance } = await standalone({});
+    const centres = [OTHER_CENTRE, 'tcp://127.0.0.1:7430'];
+    for (const centre of centres) {
+      await system.start(centre, [{ code: 1, keep: 'lastPerKey' }, { code: 2 }]);
+      const provider = new Provider();
+      provider.provideTable(1, (table) => table.replace([[centre, 1]]));
+      provider.provide(2, (run) => void run.respond('event'));
+      provider.attach(dial(system, centre));
+    }
+    await advance(1000);
+    await system.start(EDGE, [{ code: '1-2', sendHandler: 'all', providers: centres.map((each) => relayTo(each)) }]);
+    await advance(delay);
+    const client = new Client(dial(system, EDGE));
+    const table = client.table(1);
+    table.on('error', () => {});
+    const events = observe(client.subscribe(2));
+    await advance(5000);
+    assert.deepEqual([table.status, table.error?.code], ['ended', 'OPTION_INVALID']);
+    assert.match(table.reason, /own service code/);
+    assert.equal(events.filter((line) => line === 'event').length, 2);
+  });
+}
