@@ -125,3 +125,22 @@ for (const delay of [0, 3000]) {
     assert.equal(events.filter((line) => line === 'event').length, 2);
   });
 }
+
+for (const [where, start] of topologies) {
+  test(`the exception of one merged provider ends the stream, unless it is retried ${where}`, async () => {
+    for (const [options, last] of [
+      [TABLE, 'end HANDLER_FAILED'],
+      [{ sendHandler: 'all' }, 'end HANDLER_FAILED'],
+      [{ ...TABLE, retry: { initialDelay: '10s' } }, 'stale: broken'],
+    ] as const) {
+      const { provide, client, advance } = await start(options);
+      await provide((run) => void run.respond(1, { key: 'north' }));
+      const south = await provide((run) => void run.respond(1, { key: 'south' }));
+      const seen = observe(client().subscribe(CODE));
+      await advance(1000);
+      south[0]!.end({ code: 'HANDLER_FAILED', message: 'broken' });
+      await advance(1000);
+      assert.equal(seen.at(-1), last);
+    }
+  });
+}
