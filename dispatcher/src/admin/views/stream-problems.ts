@@ -245,10 +245,10 @@ export async function findStreamProblems(
 
 /** A stream that waits for its state is listed with its service, and only once the wait is too long. */
 function problemKindOf(stream: Stream, now: number): StreamProblemKind | undefined {
-  const { status, served, missing, since } = stream;
+  const { status, served, run, missing, since } = stream;
   if (onlyAwaitsState(stream)) return undefined;
   if (status === 'stale') return 'stale';
-  if (!served || missing === 'NOT_PROVIDED') return 'unserved';
+  if (!(served || run?.isWaiting) || missing === 'NOT_PROVIDED') return 'unserved';
   return now - since >= UNANSWERED_AFTER ? 'unanswered' : undefined;
 }
 

@@ -59,5 +59,6 @@ function reasonOf(stream: Stream): string {
   if (status !== 'pending') return reason || (completeness?.obstacle ?? '');
   const overdue = overdueOf(stream);
   if (overdue !== undefined) return overdue;
+  if (stream.run?.isWaiting && missing !== 'NOT_PROVIDED') return 'waiting for the previous run of its request';
   return served && missing !== 'NOT_PROVIDED' ? 'not answered yet' : 'no provider';
 }

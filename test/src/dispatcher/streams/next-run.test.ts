@@ -305,6 +305,20 @@ for (const [where, start] of topologies) {
   });
 }
 
+test('a run that waits for the previous one is not listed as lacking a provider', async () => {
+  const { provide, client, advance } = await standalone(CALLS);
+  await provide(silent);
+  for (let count = 0; count < 2; count++) {
+    void call(client());
+    await advance(100);
+  }
+  const shown = ['overview', 'streams'].map((show) => client().request(0, { params: { show } }));
+  await advance(100);
+  const [problems, streams] = (await Promise.all(shown)).map((answer) => answer.text());
+  assert.doesNotMatch(problems!, /no provider/);
+  assert.match(streams!, /waiting for the previous run/);
+});
+
 test('the run of a lost caller of an undeclared service is cancelled after 10 seconds', async () => {
   const { system, provide, advance } = await standalone({});
   const runs = await provide(silent);
