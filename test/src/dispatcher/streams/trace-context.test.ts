@@ -70,13 +70,12 @@ test('a resent request has the trace', async (t) => {
   assert.deepEqual([answer.json(), requests], [trace, 2]);
 });
 
-test('a caller that is moved to a new call starts it with its own trace', async () => {
+test('a caller that waits for the next run starts it with its own trace', async () => {
   const topology = await standalone({});
   const runs = await topology.provide();
-  const [client, impatient] = [topology.client(), topology.client()];
-  for (const each of [client, impatient]) void each.request(CODE, { trace });
-  await topology.advance(1000);
-  impatient.connection.session!.send({ type: Type.DETACH, code: CODE, line: 1 });
+  const client = topology.client();
+  void client.request(CODE, { trace });
+  await topology.advance(500);
   void client.request(CODE, { trace: traceOf(2) });
   await topology.advance(1000);
   assert.deepEqual(
