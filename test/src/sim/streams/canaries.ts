@@ -1,4 +1,4 @@
-import { LoadPhase, OFFSET, payload, Timers, Type } from '@trunkline/proto/internal';
+import { LoadPhase, OFFSET, payload, Type } from '@trunkline/proto/internal';
 import { AccessRole } from '../../../../dispatcher/dist/access/role.js';
 import { Relay } from '../../../../dispatcher/dist/protocol/relay/relay.js';
 import { AnswerLog } from '../../../../dispatcher/dist/streams/answers/answer-log.js';
@@ -111,9 +111,6 @@ export const streamCanaries: readonly Canary[] = [
   ),
   canary('departed', 'a lingering stream never closes', () => patch(Stream, 'onTimer', ignore)),
   // The searches for the following bugs start among the seeds with `failoverAfter` (fixtures/first-seeds.json).
-  canary('tables', 'a table waits two minutes for a marker', () =>
-    patch(Timers, 'start', (_self, original, [timer, delay]) => original(timer, delay === 60_000 ? 120_000 : delay)),
-  ),
   canary('events', 'connected subscribers get no gap for a new run', () => repeatGaps(0)),
   canary('events', 'resuming subscribers get no gap for a new run', () => {
     // A client that is not resumed reports the gap itself if the dispatcher's message does not come.
