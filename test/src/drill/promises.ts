@@ -151,12 +151,10 @@ function* reordered(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violati
 function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
   const { isPushed } = reader;
   const freshMs = (reader.freshMs ?? Infinity) + (reader.lateMs ?? 0);
-  // A slow reader of events skips nothing, so it can pause within the backlog of an outage.
-  const backlogMs = reader.isValue || reader.skips ? 0 : (reader.lateMs ?? 0);
   let [time, n, liveSince] = [isPushed ? Infinity : reader.at, 0, Infinity];
   const end = ledger.all('exited').find(({ process }) => process === reader.process)?.at ?? ledger.now;
   for (const entry of [...ledger.history(reader), { type: 'closed', at: end } as const]) {
-    const overdue = Math.max(time + freshMs, liveSince + backlogMs);
+    const overdue = Math.max(time + freshMs, liveSince);
     if (entry.at - overdue > SLACK_MS && ledger.elapsed(overdue, entry.at) > SLACK_MS) {
       const detail = `was live with data ${seconds(entry.at - time)} s old`;
       yield { ...violation('outdated', reader, detail, overdue), since: time, until: entry.at };
