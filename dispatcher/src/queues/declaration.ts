@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import { type QueueOptions, type QueueSettings, queueDefaults, queueScheduling } from '../options/tables/queues.js';
 import type { Range } from './ranges.js';
+import { type QueueRecord, RECORD_VERSION, upgradeRecord } from './storage/upgrade.js';
 
 /** The virtual host and name under which AMQP clients address a queue. */
 export interface QueueName {
@@ -115,21 +116,24 @@ export class Declaration implements QueueDeclaration {
       retry: unlessDefault(options, 'retry'),
       deduplication: unlessDefault(options, 'deduplication'),
     };
-    return JSON.stringify({ version: 1, code, name, amqp, by, options: stored }).slice(0, -1);
+    return JSON.stringify({ version: RECORD_VERSION, code, name, amqp, by, options: stored }).slice(0, -1);
   }
 
   /**
-   * Decodes a queue's metadata record.
+   * Decodes a queue's metadata record. An `outdated` record is of an earlier store format, and must be written again.
+   * @param lastStored The last sequence number in the queue's chunks.
    * @throws TrunklineError STORE_DAMAGED if the record is malformed.
    */
-  static decode(bytes: Uint8Array): { declaration: Declaration; state: QueueState } {
+  static decode(bytes: Uint8Array, lastStored = 0): { declaration: Declaration; state: QueueState; outdated: boolean } {
     try {
-      const record = JSON.parse(decoder.decode(bytes));
-      const { code, name, amqp, by, options, last, floor, removed = [], freed = 0, orphaned } = record;
-      if (!Number.isInteger(code) || !Number.isInteger(last) || !Number.isInteger(floor))
+      const stored: QueueRecord = JSON.parse(decoder.decode(bytes));
+      if (![stored.code, stored.last, stored.floor].every(Number.isInteger))
         throw new Error('code, last and floor must be integers');
+      const outdated = stored.version < RECORD_VERSION;
+      const record = outdated ? upgradeRecord(stored, Math.max(stored.last, lastStored)) : stored;
+      const { code, name, amqp, by, options, last, floor, removed = [], freed = 0, orphaned } = record;
       const declaration = new Declaration({ code, name, options, amqp }, by);
-      return { declaration, state: { last, floor, removed, freed, ...(orphaned === true && { orphaned }) } };
+      return { declaration, state: { last, floor, removed, freed, ...(orphaned === true && { orphaned }) }, outdated };
     } catch (cause) {
       throw new TrunklineError('STORE_DAMAGED', 'the record of a queue cannot be read', { cause });
     }

@@ -11,6 +11,8 @@ export interface QueueEntry {
   orphaned?: boolean;
   /** Whether the queue has a record in the store, or will get one with the next commit. */
   recorded: boolean;
+  /** Whether the queue was restored from a record of an earlier store format. */
+  readonly outdated?: boolean;
   /**
    * Set for an AMQP queue that is not meant to last: `temporary` if it is exclusive or named by the server, otherwise
    * `autoDelete` if it is deleted when unused.

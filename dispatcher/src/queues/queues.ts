@@ -314,6 +314,7 @@ export class Queues implements QueueHost {
   start(): void {
     if (!this.isRestoring) return;
     this.phase = 'running';
+    for (const entry of this.entries) if (entry.outdated) this.storeDeclaration(entry);
     for (const { queue } of this.entries) queue.start();
     this.listener?.started?.();
   }

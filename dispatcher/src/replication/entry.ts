@@ -5,8 +5,11 @@ import { TrunklineError } from '@trunkline/proto/errors';
 import type { Claim } from '../cluster/queues/replica.js';
 import type { StoredEntry } from './log.js';
 
-/** Version of the log format. Increment it when older releases can no longer read an entry. */
-export const LOG_FORMAT = 1;
+/**
+ * Version of the log format. Increment it when older releases can no longer read an entry, and with the store format,
+ * because a node with an empty copy takes its records from the log. Format 2 has the records of store format 5.
+ */
+export const LOG_FORMAT = 2;
 export const HEADER_BYTES = 12;
 const SUM_AT = 8;
 

@@ -68,7 +68,7 @@ test('a split is stored as a free with swapped ends, which is an empty range for
 });
 
 const changes: readonly (readonly [what: string, offset: number, value: number, error: RegExp])[] = [
-  ['a newer format', 0, 2, /has format 2, but this version supports formats up to 1/],
+  ['a newer format', 0, 3, /has format 3, but this version supports formats up to 2/],
   ['an unknown kind', 1, 7, /is malformed/],
   ['a changed byte', 20, 0xff, /entries \d+ and \d+ of the log contradict each other/],
 ];

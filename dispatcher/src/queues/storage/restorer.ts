@@ -44,6 +44,7 @@ export interface Restored {
   readonly queue: Queue;
   readonly declaration: Declaration;
   readonly orphaned: boolean;
+  readonly outdated: boolean;
 }
 
 /** Restores queues, their publishers and their groups from the contents of a store. */
@@ -110,7 +111,7 @@ export class Restorer {
       const id = Number(queueKey.slice(QUEUE_PREFIX.length));
       if (!Number.isSafeInteger(id)) continue;
       this.nextId = Math.max(this.nextId, id + 1);
-      const record = this.decoded(queueKey, () => Declaration.decode(queueBytes));
+      const record = this.decoded(queueKey, () => Declaration.decode(queueBytes, stored.get(id)?.last));
       if (record === undefined) continue;
       const records = this.records.get(id) ?? [];
       const queue = new Queue(this.host, id, record.declaration.options);
@@ -121,7 +122,8 @@ export class Restorer {
       queue.restore(record.state, stored.get(id));
       this.restoreContents(queue, record.declaration, records, stored.has(id) ? undefined : broken.get(id));
       stored.delete(id);
-      restored.push({ queue, declaration: record.declaration, orphaned: record.state.orphaned === true });
+      const { declaration, state, outdated } = record;
+      restored.push({ queue, declaration, orphaned: state.orphaned === true, outdated });
     }
     for (const { queue, first, last } of stored.values()) {
       this.onDamage({ queue, first, last, message: 'the store contains messages of a queue whose record is missing' });

@@ -9,10 +9,10 @@ const APPLICATION = 0x54524b4c;
 /**
  * Storage format version. Increment it when older releases can no longer read the data, so that they reject the store.
  * Format 2 added separate records for a consumer group's message states, and format 3 for a queue's removed messages.
- * Format 4 lets queues share chunk tables. Older stores remain readable and are upgraded by their first
- * commit.
+ * Format 4 lets queues share chunk tables. Format 5 has the same tables, but records that 1.x would misread: see
+ * `queues/storage/upgrade.ts`. Older stores remain readable and are upgraded by their first commit.
  */
-export const FORMAT = 4;
+export const FORMAT = 5;
 /**
  * SQL that creates the `sealed` table, which lists the key ranges that hold a queue's older messages and accept no new
  * ones. Stores upgraded from formats 1 to 3 create it on first use.

@@ -21,7 +21,7 @@ for (const format of [1, 2, 3]) {
     await store.close();
     assert.deepEqual(inspect(directory), { format, tables: QUEUES + 1 });
     await migrate(directory);
-    assert.deepEqual(inspect(directory), { format: 4, tables: POOL_TABLES });
+    assert.deepEqual(inspect(directory), { format: 5, tables: POOL_TABLES });
     assert.ok(statSync(databaseOf(directory)).size <= size, 'the database has not grown');
     store = opened(context, directory);
     await assertQueues(store, await store.open(), QUEUES, legacyChunks);
