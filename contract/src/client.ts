@@ -28,7 +28,7 @@ export class ContractClient extends ContractCaller implements AsyncDisposable {
    */
   consume<S extends Service<'queue'>>(
     service: S,
-    options: Lenient<ConsumeOptions>,
+    options: Lenient<Partial<ConsumeOptions>>,
     handler: (message: ContractJob<BodyOf<S>>) => unknown,
   ): Consumer {
     const code = codeOf(service, 'consume', ['queue']);

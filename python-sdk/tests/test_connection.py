@@ -204,7 +204,7 @@ async def test_an_option_that_cannot_take_effect_is_an_error(address, n):
             lambda: trunkline.connect("wss://127.0.0.1:1", ssl=ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)),
             lambda: trunkline.connect(address, token=generator),
             lambda: trunkline.connect(address, on_state=generator),
-            lambda: client.consumer(QUEUE + n, on_gap=generator),
+            lambda: client.consumer(QUEUE + n, group=None, on_gap=generator),
             lambda: client.table(KEYED + n, decode=until),
             lambda: client.provide(PLAIN + n, raw=True)(generator),
             lambda: client.provide(PLAIN + n)(lambda symbol, /: symbol),

@@ -85,7 +85,7 @@ async def test_a_later_read_subscribes_again_and_reports_the_loss(address, n, ca
     assert "opened again" in caplog.text and "history lost" in caplog.text
 
 
-@pytest.mark.parametrize("group", [{"group": "g"}, {"start": "earliest"}])
+@pytest.mark.parametrize("group", [{"group": "g"}, {"group": None, "start": "earliest"}])
 @pytest.mark.parametrize("acks_between", [False, True])
 @in_loop
 async def test_a_consumer_continues_after_its_loop(address, n, group, acks_between, monkeypatch):

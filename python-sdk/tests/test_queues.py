@@ -133,7 +133,7 @@ async def test_ack_timeout_replaces_the_timeout_of_the_queue(address):
 @in_loop
 async def test_a_consumer_without_a_group_resumes_without_duplicates(start_dispatcher):
     dispatcher = start_dispatcher()
-    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE) as consumer:
+    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE, group=None) as consumer:
         await consumer.accepted()
         await client.publish_many(QUEUE, ["a", "b", "c"])
         _, second, _ = [await anext(consumer) for _ in range(3)]
@@ -145,7 +145,7 @@ async def test_a_consumer_without_a_group_resumes_without_duplicates(start_dispa
 
 @in_loop
 async def test_a_consumer_without_a_group_receives_a_scheduled_message_after_later_ones(address, n):
-    async with trunkline.connect(address) as client, client.consumer(QUEUE + n) as consumer:
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group=None) as consumer:
         await consumer.accepted()
         await client.publish(QUEUE + n, "scheduled", delay=0.5)
         await client.publish(QUEUE + n, "plain")
@@ -155,7 +155,7 @@ async def test_a_consumer_without_a_group_receives_a_scheduled_message_after_lat
 @in_loop
 async def test_a_consumer_without_a_group_receives_each_scheduled_message_once_across_a_restart(start_dispatcher):
     dispatcher = start_dispatcher()
-    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE) as consumer:
+    async with trunkline.connect(dispatcher.address) as client, client.consumer(QUEUE, group=None) as consumer:
         await consumer.accepted()
         await client.publish(QUEUE, "late", delay=3)
         await client.publish(QUEUE, "early", delay=0.2)
@@ -172,9 +172,9 @@ async def test_a_consumer_without_a_group_does_not_repeat_a_scheduled_message_th
     async with trunkline.connect(dispatcher.address) as client:
         await client.publish(QUEUE, "open")
         await client.publish(QUEUE, "scheduled", delay=0.001)
-        async with client.consumer(QUEUE, start="earliest") as first:
+        async with client.consumer(QUEUE, group=None, start="earliest") as first:
             assert {(await first.receive(10)).sequence for _ in range(2)} == {1, 2}
-        async with client.consumer(QUEUE, start="earliest") as consumer:
+        async with client.consumer(QUEUE, group=None, start="earliest") as consumer:
             _, scheduled = [await consumer.receive(10) for _ in range(2)]
             await scheduled.ack()
             dispatcher.restart()
@@ -209,7 +209,7 @@ async def test_a_generator_is_not_accepted_as_a_handler(address, n):
 
     async with trunkline.connect(address) as client:
         with pytest.raises(TrunklineError, match="must not be a generator"):
-            await client.consume(QUEUE + n, generator)
+            await client.consume(QUEUE + n, generator, group=None)
 
 
 @in_loop
@@ -400,7 +400,7 @@ async def test_a_consumer_reports_the_messages_that_were_deleted_behind_an_unfin
         await asyncio.gather(*[(await worker.receive()).ack() for _ in range(2)])
         while not gaps:
             await asyncio.sleep(0.2)
-            async with client.consumer(QUEUE + n, start=trunkline.After(0), on_gap=gaps.append) as reader:
+            async with client.consumer(QUEUE + n, group=None, start=trunkline.After(0), on_gap=gaps.append) as reader:
                 await reader.fetch(1, 0.1)
     assert gaps[0] == trunkline.Gap(2, 2, 3, "retention")
 
@@ -415,3 +415,11 @@ async def test_a_handler_that_awaits_stop_does_not_wait_for_itself(address, n):
         consumer = client.consumer(QUEUE + n, group="g")
         await consumer.run(handle)
         assert len(await client.queues.peek(QUEUE + n)) == 0
+
+
+@pytest.mark.parametrize("options", [{}, {"group": ""}])
+def test_a_consumer_must_name_its_group_or_none(address, options):
+    with trunkline.sync.connect(address) as client:
+        with pytest.raises(trunkline.TrunklineError, match=r'group="workers".*group=None') as raised:
+            client.consume(QUEUE, print, **options)
+        assert raised.value.code == "OPTION_INVALID"

@@ -36,18 +36,19 @@ export class Client extends LiveClient {
   }
 
   /**
-   * Consumes a queue, alone or as a member of a consumer group. Returns the consumer immediately, even while the client
-   * is disconnected. Use `consumer.accepted()` to wait for the dispatcher's reply.
+   * Consumes a queue. Returns the consumer immediately, even while the client is disconnected. Use
+   * `consumer.accepted()` to wait for the dispatcher's reply.
    * @param code Service code of the queue.
+   * @param options `group` is required: a name to share the messages with other workers, or `null` for a private copy.
    * @param handler Called for each message. Without a handler, read the consumer with a `for await` loop.
    * @throws TrunklineError CLOSED, OPTION_INVALID or ABORTED.
    */
-  consume(code: number, options: Lenient<ConsumeOptions> = {}, handler?: QueueHandler): Consumer {
+  consume(code: number, options: Lenient<ConsumeOptions>, handler?: QueueHandler): Consumer {
     const { consumers } = additionsOf(this);
     if (handler !== undefined && typeof handler !== 'function') {
       throw new TrunklineError('OPTION_INVALID', 'the handler must be a function');
     }
-    const consumer = consumers.add(consumeFields(code, options, handler !== undefined, this.log), handler);
+    const consumer = consumers.add(consumeFields(code, options ?? {}, handler !== undefined, this.log), handler);
     const { signal } = options;
     if (signal !== undefined) {
       const unlisten = onAbort(signal, () => void consumer.close());

@@ -77,7 +77,7 @@ export interface TypedClient<Services extends ServiceTypes<Services>> extends Cl
   ): Promise<TypedMessage<BodyOf<Services[Code]>>>;
   consume<Code extends CodeOf<Services>>(
     code: Code,
-    options?: Lenient<ConsumeOptions>,
+    options: Lenient<ConsumeOptions>,
     handler?: (message: TypedQueueMessage<BodyOf<Services[Code]>>) => unknown,
   ): TypedConsumer<BodyOf<Services[Code]>>;
   run<Code extends CodeOf<Services>>(

@@ -74,7 +74,6 @@ class Reader {
     this.idle = input.duration('idle');
     const window = input.integer('window', 1, 65_536) ?? DEFAULT_WINDOW;
     const fields = {
-      group: this.group,
       filter: input.text('filter'),
       window,
       // Handle all prefetched messages concurrently. Each handler waits until its output is written, and one write can
@@ -82,7 +81,7 @@ class Reader {
       concurrency: window,
       start: startOf(input.text('start')),
     };
-    this.options = definedOnly(fields);
+    this.options = { ...definedOnly(fields), group: this.group ?? null };
     this.watch = new Watch(input, 'consume');
   }
 

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from time import monotonic
-from typing import Literal, TypedDict
+from typing import Literal, Required, TypedDict
 
 from . import _payloads as payloads
 from ._content import REDELIVERED
@@ -40,12 +40,12 @@ BURST_GAP = 0.001
 
 
 class ConsumeOptions(TypedDict, total=False):
-    group: str
-    """The consumer group, whose members share the messages. Default: a private group that ends with the consumer."""
+    group: Required[str | None]
+    """The consumer group, whose members share the messages, or `None` for a private copy of each message."""
     filter: str
     """A CEL expression over `tag`, `key`, `attrs` and `body`. All members of a group must use the same filter."""
     start: Literal["earliest", "latest"] | After
-    """Where a new group starts. Default: `earliest` with a group, `latest` without one."""
+    """Where a new group starts. Default: `earliest`, or `latest` with `group=None`."""
     window: int
     """Most unacknowledged messages, including the prefetched ones. Default: 256, or `concurrency` if that is higher."""
     concurrency: int
@@ -100,13 +100,23 @@ def _failure_settlement(error: BaseException) -> Settlement:
     return nack_settlement(None, _reason_of(error))
 
 
+def _group_of(options: ConsumeOptions) -> str:
+    """Returns the group's name on the wire, which is empty for a private copy."""
+    group = options.get("group", "")
+    if group is None:
+        return ""
+    if group != "":
+        return check_text("group", group)
+    problem = "must not be empty" if "group" in options else "is required"
+    forms = 'pass group="workers" to share the messages among workers, or group=None for a private copy'
+    raise TrunklineError("OPTION_INVALID", f"group {problem}: {forms}")
+
+
 class Deliveries(Reader):
     def __init__(self, table: RequestTable, code: int, options: ConsumeOptions) -> None:
         super().__init__(table, check_integer("code", code, 1, MAX_U32))
         check_keywords("consume", options, ConsumeOptions)
-        if options.get("group") == "":
-            raise TrunklineError("OPTION_INVALID", "group must not be empty: omit it to consume without a group")
-        group = check_text("group", options.get("group", ""))
+        group = _group_of(options)
         start = options.get("start", "earliest" if group else "latest")
         if isinstance(start, After):
             first = start_after(start)

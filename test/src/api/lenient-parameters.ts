@@ -39,7 +39,13 @@ export function clients(client: Client, typed: TypedClient<Services>): void {
     ?.toUpperCase();
   void typed.request(1, { params, execution: undefined, trace: { traceparent: undefined } });
   typed.subscribe(1, { params, filter: undefined });
+  typed.consume(1, { group: null, window: undefined });
+  // @ts-expect-error `group` is required.
   typed.consume(1, { group: undefined });
+  // @ts-expect-error
+  client.consume(1, {}, () => {});
+  // @ts-expect-error
+  client.consume(1);
   typed.table(1, params, { decode: undefined }).get('a')?.price.toFixed();
   typed.run({ code: 1, params, options: undefined, onMessage: (message) => message.json().price });
 }

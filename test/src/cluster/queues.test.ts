@@ -78,7 +78,7 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     const sequence = await publisher.publish(42, 'once', { id: 'a' });
     assert.equal(await (await a.publisher()).publish(42, 'twice', { id: 'a' }), sequence);
     const [peeked] = await client.queues.peek(42);
-    const consumer = client.consume(42, { start: 'earliest' });
+    const consumer = client.consume(42, { group: null, start: 'earliest' });
     const { id, publishedAt } = (await consumer[Symbol.asyncIterator]().next()).value!;
     assert.deepEqual([id, typeof publishedAt, publishedAt], ['a', 'number', peeked!.publishedAt]);
     await consumer.close();
@@ -86,10 +86,12 @@ test('queues keep their guarantees when used through other nodes', requires('nat
 
   await t.test('errors from the home node reach the client', async () => {
     await assert.rejects(publisher.publish(99, 'x'), { code: 'UNKNOWN_SERVICE' });
-    await assert.rejects(client.consume(99, {}, () => {}).accepted(), { code: 'UNKNOWN_SERVICE' });
-    await assert.rejects(client.consume(50, {}, () => {}).accepted(), /is a live service/);
+    await assert.rejects(client.consume(99, { group: null }, () => {}).accepted(), { code: 'UNKNOWN_SERVICE' });
+    await assert.rejects(client.consume(50, { group: null }, () => {}).accepted(), /is a live service/);
     await assert.rejects(client.subscribe(41).accepted(), /is a queue/);
-    await assert.rejects(client.consume(41, { filter: 'tag ==' }, () => {}).accepted(), { code: 'FILTER_INVALID' });
+    await assert.rejects(client.consume(41, { group: null, filter: 'tag ==' }, () => {}).accepted(), {
+      code: 'FILTER_INVALID',
+    });
   });
 
   await t.test('only the message in progress counts as delivered when a consumer is lost', async () => {
@@ -144,7 +146,7 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     assert.equal((await some.consume(48, { group: 'g' })[Symbol.asyncIterator]().next()).value!.json(), 2);
     const other = await client.consume(48, { group: 'g' })[Symbol.asyncIterator]().next();
     assert.equal(other.value!.json(), 1, 'the message that the role may not see stays in the group');
-    await assert.rejects(some.consume(41, {}, () => {}).accepted(), { code: 'FORBIDDEN' });
+    await assert.rejects(some.consume(41, { group: null }, () => {}).accepted(), { code: 'FORBIDDEN' });
     await assert.rejects((await c.publisher({ token: 'some' })).publish(48, 'x'), { code: 'FORBIDDEN' });
   });
 });

@@ -38,7 +38,7 @@ test('a traced post can be retried at either node with another span', requires('
   assert.deepEqual(await post(other, 'b', 2, 'other'), [null, null]);
   await using client = await connect(other.address, { log });
   const jobs: unknown[] = [];
-  client.consume(1, { start: 'earliest' }, (job) => void jobs.push([job.text(), { ...job.attrs }]));
+  client.consume(1, { group: null, start: 'earliest' }, (job) => void jobs.push([job.text(), { ...job.attrs }]));
   await until(() => jobs.length === 4, 'the jobs are delivered');
   assert.deepEqual(jobs, Array(4).fill(['job', traceOf(1)]));
 });

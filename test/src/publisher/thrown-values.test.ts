@@ -77,8 +77,8 @@ test('subscribers, consumers, cleanup functions and token functions survive any 
       return raise(value);
     };
     client.subscribe(1, {}, fail).on('status', fail);
-    client.consume(2, {}, fail);
-    client.consume(2, {}, () => ++calls && revoked.proxy);
+    client.consume(2, { group: null }, fail);
+    client.consume(2, { group: null }, () => ++calls && revoked.proxy);
     const context = system.server.runtime.context();
     const connection = new Connection({
       context,

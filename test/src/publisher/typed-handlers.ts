@@ -96,7 +96,7 @@ export function queues(provider: TypedProvider<Services>, client: TypedClient<Se
     [1].map(() => ({ body: { status: 'paid' } })),
   );
   void client.request(1, { params: { kind: 'new' } });
-  client.consume(1, {}, (message) => message.json().status satisfies Status);
+  client.consume(1, { group: null }, (message) => message.json().status satisfies Status);
 }
 
 export function wrapper<Any extends ServiceTypes<Any>, Code extends CodeOf<Any>>(

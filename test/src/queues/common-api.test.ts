@@ -55,7 +55,7 @@ test('accepted() of subscriptions and consumers rejects in the same way on an ab
   await Promise.all(waiting);
   const subscription = client.subscribe(99);
   subscription.on('error', () => {});
-  const refused = [subscription, client.consume(99)];
+  const refused = [subscription, client.consume(99, { group: null })];
   const rejected = refused.map((reading) => assert.rejects(reading.accepted(), { code: 'UNKNOWN_SERVICE' }));
   await stored(system);
   await Promise.all(rejected);

@@ -14,7 +14,7 @@ test('a group shares messages, another group gets all of them, and a consumer wi
   system.client().consume(QUEUE, { group: 'g', window: 4 }, note('one'));
   system.client().consume(QUEUE, { group: 'g', window: 4 }, note('two'));
   system.client().consume(QUEUE, { group: 'h' }, note('all'));
-  system.client().consume(QUEUE, {}, note('live'));
+  system.client().consume(QUEUE, { group: null }, note('live'));
   await stored(system);
   await settled(system, provider.publishMany(QUEUE, bodies(20)));
   await stored(system);
@@ -141,7 +141,7 @@ test('a consumer without a group resumes after its last acknowledged message', a
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
-  system.client().consume(QUEUE, { start: 'earliest' }, (message) => void got.push(message));
+  system.client().consume(QUEUE, { group: null, start: 'earliest' }, (message) => void got.push(message));
   await settled(system, provider.publishMany(QUEUE, bodies(3)));
   await stored(system);
   await system.server.restart();
@@ -187,7 +187,7 @@ test('refuses a consumer with an invalid or conflicting filter, an unknown code 
   events(filtered);
   const broken = client.consume(QUEUE, { group: 'h', filter: 'attrs.n >' }, () => {});
   const other = client.consume(QUEUE, { group: 'g', filter: 'attrs.n > 2' }, () => {});
-  const unknown = client.consume(98, {}, () => {});
+  const unknown = client.consume(98, { group: null }, () => {});
   const eventLog = [broken, other, unknown].map(events);
   await stored(system);
   await filtered.accepted();
@@ -200,7 +200,15 @@ test('refuses a consumer with an invalid or conflicting filter, an unknown code 
     ['ended', 'end UNKNOWN_SERVICE'],
   ]);
   for (const options of [{ window: 0 }, { ack: 'no' }, { concurrency: 0 }, { start: 'now' }, { group: 5 }]) {
-    assert.throws(() => client.consume(QUEUE, options as object), { code: 'OPTION_INVALID' });
+    assert.throws(() => client.consume(QUEUE, { group: 'g', ...(options as object) }), { code: 'OPTION_INVALID' });
+  }
+});
+
+test('refuses a consumer that names no group, and shows both forms', async () => {
+  const client = (await startQueueSystem()).client();
+  const message = /^group (is required|must not be empty): .*\{ group: 'workers' \}.*\{ group: null \}/;
+  for (const options of [undefined, {}, { group: undefined }, { group: '' }]) {
+    assert.throws(() => client.consume(QUEUE, options as never, () => {}), { code: 'OPTION_INVALID', message });
   }
 });
 

@@ -37,7 +37,7 @@ for (const [what, leave] of Object.entries(ways)) {
     const sessions = dispatcher.peers.size;
     const client = system.client();
     const consumers = Array.from({ length: 20 }, (_, index) => {
-      const group = index % 2 === 0 ? {} : { group: `g${index % 6}` };
+      const group = index % 2 === 0 ? { group: null } : { group: `g${index % 6}` };
       const filter = index % 6 === 3 ? { filter: 'key == ""' } : {};
       return client.consume(QUEUE, { start: 'earliest', ack: 'manual', ...group, ...filter }, () => {});
     });

@@ -19,7 +19,7 @@ test('a consumer without a group receives all messages of a memory queue whose s
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
-  const consumer = system.client().consume(RING, {}, (message) => void got.push(message));
+  const consumer = system.client().consume(RING, { group: null }, (message) => void got.push(message));
   const eventLog = events(consumer);
   await stored(system);
   await settled(system, provider.publishMany(RING, bodies('a', 'b', 'c')));
@@ -40,7 +40,7 @@ test('a consumer without a group receives new messages after the store was wiped
   const system = await startQueueSystem();
   const provider = system.provider();
   const got: QueueMessage[] = [];
-  system.client().consume(QUEUE, {}, (message) => void got.push(message));
+  system.client().consume(QUEUE, { group: null }, (message) => void got.push(message));
   await stored(system);
   await settled(system, provider.publishMany(QUEUE, bodies('a', 'b', 'c')));
   await stored(system);
@@ -58,7 +58,7 @@ test('a consumer without a group that has received nothing misses no message whi
   await settled(system, provider.publishMany(QUEUE, bodies('before')));
   const client = system.client();
   const got: QueueMessage[] = [];
-  const consumer = client.consume(QUEUE, {}, (message) => void got.push(message));
+  const consumer = client.consume(QUEUE, { group: null }, (message) => void got.push(message));
   const eventLog = events(consumer);
   await stored(system);
   (client.connection.session!.link as MemoryLink).cut();
@@ -83,7 +83,7 @@ test('a consumer without a group gets neither a dead-lettered message nor its su
     const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: RING });
     const client = system.client();
     const got: QueueMessage[] = [];
-    const consumer = client.consume(QUEUE, {}, (message) => {
+    const consumer = client.consume(QUEUE, { group: null }, (message) => {
       got.push(message);
       if (message.text() === 'poison') throw new Error('no');
     });
@@ -112,7 +112,7 @@ for (const reconnects of [false, true]) {
     const system = await startQueueSystem();
     const [client, provider] = [system.client(), system.provider()];
     const got: QueueMessage[] = [];
-    const eventLog = events(client.consume(QUEUE, {}, (message) => void got.push(message)));
+    const eventLog = events(client.consume(QUEUE, { group: null }, (message) => void got.push(message)));
     await stored(system);
     await settled(system, provider.publish(QUEUE, 'scheduled', { delayMs: 10_000 }));
     await settled(system, provider.publish(QUEUE, 'plain'));
@@ -130,7 +130,7 @@ for (const cutsFirst of [false, true]) {
     const system = await startQueueSystem();
     const [client, provider] = [system.client(), system.provider()];
     const got: QueueMessage[] = [];
-    const eventLog = events(client.consume(QUEUE, {}, (message) => void got.push(message)));
+    const eventLog = events(client.consume(QUEUE, { group: null }, (message) => void got.push(message)));
     await stored(system);
     await settled(system, provider.publish(QUEUE, 'late', { delayMs: 100_000 }));
     await settled(system, provider.publish(QUEUE, 'early', { delayMs: 1000 }));
@@ -155,7 +155,7 @@ test('messages that were deleted behind a scheduled one are a gap, unless the co
   const [client, provider] = [system.client(), system.provider()];
   const got: QueueMessage[] = [];
   client.consume(QUEUE, { group: 'workers' }, () => {});
-  const options = { ack: 'manual', window: 1 } as const;
+  const options = { group: null, ack: 'manual', window: 1 } as const;
   const eventLog = events(client.consume(QUEUE, options, (message) => void got.push(message)));
   await stored(system);
   await settled(system, provider.publish(QUEUE, 'scheduled', { delayMs: 60_000 }));
@@ -179,7 +179,7 @@ async function startLoner(options: object = {}) {
   const tenants = await startTenants({ retain: '1h', ...options });
   const { system } = tenants;
   const start = async () => {
-    const worker = await tenants.watch({ start: 'earliest' });
+    const worker = await tenants.watch({ group: null, start: 'earliest' });
     const cut = async () => {
       (worker.client.connection.session!.link as MemoryLink).cut();
       await system.settle();

@@ -5,7 +5,7 @@ import { events } from '../support/memory-queue-system.js';
 import { items, member, numbers, QUEUE, startQueueSystem, stored } from '../support/queue-clients.js';
 
 /** Starts a worker that needs a second per job, with five jobs in the queue. */
-async function start(options: ConsumeOptions = {}, queue: object = {}) {
+async function start(options: Partial<ConsumeOptions> = {}, queue: object = {}) {
   const system = await startQueueSystem(queue);
   const [client, provider] = [system.client(), system.provider()];
   const started: QueueMessage[] = [];

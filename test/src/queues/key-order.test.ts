@@ -203,7 +203,7 @@ test('a message that the filter of the group skips blocks nothing', async () => 
 test('no later message overtakes a held one at a consumer without a group', async () => {
   const { publish, system } = await startTenants(ORDERED);
   const started: string[] = [];
-  system.client().consume(QUEUE, { concurrency: 10 }, async (job) => {
+  system.client().consume(QUEUE, { group: null, concurrency: 10 }, async (job) => {
     started.push(job.text());
     await system.sleep(1000);
   });

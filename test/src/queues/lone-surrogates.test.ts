@@ -27,7 +27,8 @@ test('rejects a lone surrogate in the call that receives it', async () => {
     assert.throws(() => client.subscribe(LIVE, { [option]: HALF }), invalid, option);
   }
   assert.throws(() => client.subscribe(LIVE, { params: { a: HALF } }), { code: 'PARAMS_INVALID' });
-  for (const option of ['filter', 'group']) assert.throws(() => client.consume(QUEUE, { [option]: HALF }), invalid);
+  for (const option of ['filter', 'group'])
+    assert.throws(() => client.consume(QUEUE, { group: 'g', [option]: HALF }), invalid);
   assert.throws(() => client.consume(QUEUE, { group: '' }), invalid, 'an empty group name is invalid');
   await assert.rejects(client.queues.declare(9, {}, HALF), { code: 'PARAMS_INVALID' });
   await assert.rejects(client.queues.deleteGroup(QUEUE, HALF), { code: 'PARAMS_INVALID' });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto/internal';
-import { Client, PermanentError, type QueueHandler } from '@trunkline/subscriber/core';
+import { Client, type ConsumeOptions, PermanentError, type QueueHandler } from '@trunkline/subscriber/core';
 import { DEAD, events, QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { MemorySystem } from '../support/memory-system.js';
 
@@ -30,7 +30,7 @@ async function start(queue: object = { deadLetter: DEAD }, dead: object = {}) {
     );
   const depth = async () => (await settled(system, client.queues.list()))[0]!.messages;
   const runs: string[] = [];
-  const work = (handler: QueueHandler, options: object = { group: 'g' }) =>
+  const work = (handler: QueueHandler, options: ConsumeOptions = { group: 'g' }) =>
     events(
       client.consume(QUEUE, options, (message) => {
         runs.push(message.text());
@@ -125,7 +125,7 @@ test('without a dead letter queue, the message is dropped for its group only, lo
 for (const queue of [{}, { deadLetter: DEAD }]) {
   test(`a consumer without a group moves past a permanent failure in a queue with ${JSON.stringify(queue)}`, async () => {
     const { system, publish, runs, work } = await start(queue);
-    const seen = work(gone, {});
+    const seen = work(gone, { group: null });
     await stored(system);
     await publish('a');
     await system.server.restart();

@@ -23,7 +23,7 @@ async function start(options: ConsumeOptions = { group: 'g' }, jobMs = 1000) {
 
 for (const [kind, options] of [
   ['in a group', { group: 'g' }],
-  ['without a group', {}],
+  ['without a group', { group: null }],
 ] as const) {
   test(`a purge reports prefetched jobs as a gap, and lets the running one finish (${kind})`, async () => {
     const { system, client, provider, started, log } = await start(options);
@@ -89,7 +89,7 @@ test('redeliver ends retry delays, and neither counts nor runs scheduled jobs', 
   assert.deepEqual(texts(got), ['retry', 'retry:2']);
 });
 
-for (const options of [{ group: 'g' }, {}]) {
+for (const options of [{ group: 'g' }, { group: null }]) {
   test(`prefetched jobs that expire become dead letters instead of running, with ${JSON.stringify(options)}`, async () => {
     const { system, provider, started, depth } = await start(options);
     await settled(system, Promise.all([2500, 60_000].map((ttlMs) => provider.publish(QUEUE, `${ttlMs}`, { ttlMs }))));

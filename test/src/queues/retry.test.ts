@@ -11,7 +11,7 @@ const fail = () => {
 };
 
 /** Publishes one job and records the times of its delivery attempts. */
-async function start(queue: object, handle: (message: QueueMessage) => unknown, options: ConsumeOptions = {}) {
+async function start(queue: object, handle: (message: QueueMessage) => unknown, options: Partial<ConsumeOptions> = {}) {
   const system = await startQueueSystem(queue);
   const { clock } = system.server.runtime;
   const [provider, client] = [system.provider(), system.client()];

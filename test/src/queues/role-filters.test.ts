@@ -19,7 +19,7 @@ async function start() {
   const system = await MemorySystem.start([{ code: QUEUE, kind: 'queue' }], { dataDirectory: '/data', access });
   const provider = system.provider();
   const admin = system.client();
-  const consume = async (token: string, options: ConsumeOptions = {}) => {
+  const consume = async (token: string, options: Partial<ConsumeOptions> = {}) => {
     const { runtime, network } = system.server;
     const terms = { context: runtime.context(), transport: network, addresses: [FRONT], log: silentLog, token };
     const got: QueueMessage[] = [];

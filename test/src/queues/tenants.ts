@@ -44,7 +44,7 @@ export async function startTenants(options: object = {}, more: object = {}) {
       nack: (name: string, delayMs?: number) => settled(system, last(name).nack(delayMs ? { delayMs } : {})),
     };
   };
-  const worker = (own: ConsumeOptions = {}, client?: Client) => watch({ group: 'g', ...own }, client);
+  const worker = (own: Partial<ConsumeOptions> = {}, client?: Client) => watch({ group: 'g', ...own }, client);
   const reload = async (own: object) => {
     system.server.configuration = configure(servicesOf(own), settings);
     system.server.reload(system.server.configuration);

@@ -6,7 +6,7 @@ import type { MemorySystem } from '../support/memory-system.js';
 import { items, numbers, QUEUE, settled, startQueueSystem, stored, texts } from '../support/queue-clients.js';
 
 /** Starts a worker whose jobs take `ms`, and fail while `fails` says so. */
-async function worker(system: MemorySystem, ms: number, options: ConsumeOptions = {}) {
+async function worker(system: MemorySystem, ms: number, options: Partial<ConsumeOptions> = {}) {
   const state = { done: [] as QueueMessage[], failed: 0, fails: (_: QueueMessage) => false };
   const consumer = system.client().consume(QUEUE, { group: 'g', ...options }, async (message) => {
     if (state.fails(message)) throw new Error(`failure ${++state.failed}`);

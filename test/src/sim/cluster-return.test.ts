@@ -55,12 +55,12 @@ async function start(t: TestContext, seed: number) {
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index);
 
-for (const group of ['workers', undefined]) {
+for (const group of ['workers', null]) {
   test(`a busy publisher and consumer move without repeating a job, with the group ${group}`, async (t) => {
     for (const seed of SEEDS) {
       const { system, detours, repair, repeat } = await start(t, seed);
       const jobs: number[] = [];
-      const options = { ...(group && { group }), concurrency: 3 };
+      const options = { group, concurrency: 3 };
       system.client('b').client.consume(QUEUE, options, async (job) => {
         jobs.push(Number(job.text()));
         assert.equal(job.deliveries, 1);

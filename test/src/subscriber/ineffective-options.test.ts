@@ -60,7 +60,7 @@ test('options that contradict the delivery mode, and concurrency without a handl
   const log = { ...silentLog, warn: (_: object, message: string) => void warnings.push(message) };
   await using client = new Client(openConnection('tcp://127.0.0.1:1'), { log });
   for (let count = 0; count < 2; count++) client.subscribe(1, { return: 'broadcast', group: 'a', rate: 1 });
-  client.consume(1, { concurrency: 2 });
+  client.consume(1, { group: null, concurrency: 2 });
   assert.deepEqual(warnings, [
     "the option group has no effect with return: 'broadcast'",
     "the option rate has no effect with return: 'broadcast'",

@@ -46,7 +46,9 @@ test('a logged job also shows its ID, its deliveries and the fields that a progr
   await using client = await connect(daemon.address, { log });
   await provider.publish(1, 'own-body', { key: 'own-key', id: 'a' });
   await provider.publish(1, 'other-body');
-  const job = await new Promise<QueueMessage>((resolve) => client.consume(1, { start: 'earliest' }, resolve));
+  const job = await new Promise<QueueMessage>((resolve) =>
+    client.consume(1, { group: null, start: 'earliest' }, resolve),
+  );
   assertShowsOnlyItself(job);
   const { id, deliveries, tenant, publishedAt } = serialized(Object.assign(job, { tenant: 'acme' }));
   assert.deepEqual([id, deliveries, tenant, publishedAt], ['a', 1, 'acme', job.publishedAt]);

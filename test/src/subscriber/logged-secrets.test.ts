@@ -59,7 +59,7 @@ for (const scheme of ['tcp', 'ws']) {
     provider.provide(1, (request) => requests.push(request));
     provider.provideTable(2, (table) => requests.push(table));
     await until(() => tokens.length > 2, 'the token is renewed');
-    const opened = [client.subscribe(2), client.table(2), client.consume(3)];
+    const opened = [client.subscribe(2), client.table(2), client.consume(3, { group: null })];
     const message = await client.request(1);
     const error = await connect(daemon.address, { token: TOKEN, log }).catch((cause) => cause);
     assertHidden({ provider, client, requests, opened, message, error }, [...tokens, TOKEN]);

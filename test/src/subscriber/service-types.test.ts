@@ -26,7 +26,7 @@ test('typed clients and providers exchange the declared params and bodies', asyn
   const numbers: number[] = [(await client.request(1, { params })).json().price];
   for await (const message of client.subscribe(1, { params })) numbers.push(message.json().price);
   await provider.publish(3, { order: 7 });
-  for await (const message of client.consume(3, { start: 'earliest' })) {
+  for await (const message of client.consume(3, { group: null, start: 'earliest' })) {
     numbers.push(message.json().order);
     break;
   }
@@ -76,7 +76,7 @@ export function subscriberTypes(client: TypedClient<Services>): Client {
   // @ts-expect-error unknown code
   client.subscribe(4);
   // @ts-expect-error unknown code
-  client.consume(4);
+  client.consume(4, { group: null });
   // @ts-expect-error missing options
   client.subscribe(1);
   // @ts-expect-error missing params
@@ -92,7 +92,7 @@ export function subscriberTypes(client: TypedClient<Services>): Client {
   // @ts-expect-error unknown field of the body
   client.subscribe(1, { params }, (message) => message.json().size);
   // @ts-expect-error unknown field of the body
-  client.consume(3, {}, (message) => message.json().price);
+  client.consume(3, { group: null }, (message) => message.json().price);
   // @ts-expect-error a text body is not JSON
   client.subscribe(2, {}, (message) => message.json().length);
   return client;

@@ -21,7 +21,7 @@ test('warns once about each unknown option and suggests the closest known one', 
   const client = new Client(system.dial(), { log });
   const misspelt = { fitler: 'key == "a"', params: 1 };
   for (let index = 0; index < 3; index++) client.subscribe(1, misspelt).on('waiting', () => {});
-  client.consume(1, { windwo: 7 } as object).on('end', () => {});
+  client.consume(1, { group: null, windwo: 7 } as { group: null }).on('end', () => {});
   void client.request(1, { timeout: 5 } as object).catch(() => {});
   const provider = new Provider({ log });
   provider.attach(system.dial({}, system.server.providerNetwork));

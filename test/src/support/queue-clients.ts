@@ -17,7 +17,7 @@ export async function items(system: MemorySystem, provider: Provider, count: num
 }
 
 /** Starts a consumer with manual acknowledgements on a separate connection. */
-export async function member(system: MemorySystem, options: ConsumeOptions = {}) {
+export async function member(system: MemorySystem, options: Partial<ConsumeOptions> = {}) {
   const client = system.client();
   const got: QueueMessage[] = [];
   const consumption = client.consume(

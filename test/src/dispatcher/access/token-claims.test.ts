@@ -88,7 +88,7 @@ test('a token with as many groups as fit works with a client filter, a restricti
     const keys: string[] = [];
     const note = (message: { key: string }) => void keys.push(message.key);
     client.subscribe(LIVE, { params: { as: 'group-5' }, filter }, note);
-    client.consume(QUEUE, { start: 'earliest', filter }, note);
+    client.consume(QUEUE, { group: null, start: 'earliest', filter }, note);
     // An acknowledged message would be deleted before the second client's group exists.
     client.consume(QUEUE, { group: address, filter, ack: 'manual' }, note);
     await until(() => keys.length === 3, 'the messages arrive');

@@ -37,7 +37,7 @@ test('a full queue is a critical problem until it has rejected nothing for a min
 
 test('dropping the oldest messages is a problem only if they are unread', async () => {
   const system = await startQueueSystem({ name: 'jobs', maxMessages: 2, full: 'dropOldest' });
-  const reader = system.client().consume(QUEUE, {}, () => {});
+  const reader = system.client().consume(QUEUE, { group: null }, () => {});
   await stored(system);
   await publish(system, 5);
   assert.deepEqual(await failuresOf(system), []);

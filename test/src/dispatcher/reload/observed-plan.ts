@@ -25,7 +25,7 @@ async function accessOf(client: Client | undefined): Promise<Access> {
   for (const code of ALL_CODES) {
     for (const account of ['own', 'other'])
       client.subscribe(code, { params: { account } }, () => {}).on('error', watch(`${account} ${code}`));
-    client.consume(code, { start: 'latest' }, () => {}).on('error', watch(`consume ${code}`));
+    client.consume(code, { group: null, start: 'latest' }, () => {}).on('error', watch(`consume ${code}`));
   }
   // The dispatcher answers in order, so all refusals have arrived before this answer.
   const mayView = await client.queues.list().then(Boolean, (error) => error.code !== 'FORBIDDEN' && assert.fail(error));

@@ -37,7 +37,7 @@ export class RunningClients {
     const ended = (end: { code: string }) => {
       if (end.code === 'FORBIDDEN' || end.code === 'UNAUTHENTICATED') this.denied.push(code);
     };
-    if (isQueue) client.consume(code, { start: 'latest' }, () => {}).on('end', ended);
+    if (isQueue) client.consume(code, { group: null, start: 'latest' }, () => {}).on('end', ended);
     for (const account of isQueue ? [] : ['own', 'other']) {
       const subscription = client.subscribe(code, { params: { account } }, () => {});
       subscription.on('error', () => {});

@@ -43,7 +43,7 @@ export class Worker {
     const client = new Client(connect(sim, process, region ?? 'all'));
     const terms = { window: world.dice.pick([1, 4, 50]), concurrency: world.dice.pick([1, 3, 10]) };
     world.trace(`${name} starts with ${JSON.stringify(terms)}`);
-    const own = { ...terms, ...(group.name !== '' && { group: group.name }), ...(!region && filterOf(group)) };
+    const own = { ...terms, group: group.name || null, ...(!region && filterOf(group)) };
     const consumer = client.consume(QUEUE, { ...own, ack: 'manual' }, (message) =>
       this.handle(message, process).catch((error) => world.fail(error)),
     );

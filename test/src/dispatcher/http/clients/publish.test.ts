@@ -15,7 +15,7 @@ const start = (t: TestContext) => Site.start(t, services, { dataDirectory: 'data
 
 async function stored(site: Site, count: number): Promise<QueueMessage[]> {
   const messages: QueueMessage[] = [];
-  (await site.client()).consume(21, { start: 'earliest' }, (message) => void messages.push(message));
+  (await site.client()).consume(21, { group: null, start: 'earliest' }, (message) => void messages.push(message));
   await until(() => messages.length >= count, `${count} messages are consumed`);
   return messages;
 }
