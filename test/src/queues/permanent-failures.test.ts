@@ -49,7 +49,7 @@ for (const ack of ['auto', 'manual']) {
     const { publish, deadLetters, depth, runs, work, warnings } = await start();
     const seen = work(
       (message) => (message.text() === 'sync' ? gone() : Promise.reject(new PermanentError('later', { cause: 410 }))),
-      { group: 'g', ack },
+      { group: 'g', ack: ack as 'auto' | 'manual' },
     );
     await publish('sync', 'async');
     assert.deepEqual(await deadLetters(), ['sync: gone (1)', 'async: later: 410 (1)']);
