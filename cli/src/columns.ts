@@ -158,7 +158,7 @@ const definitions: Readonly<Record<string, Partial<Column>>> = {
     value: ({ code, declaredBy, vhost }) =>
       declaredBy === 'amqp' && vhost !== '' ? virtualHostText(String(vhost)) : code,
     sortBy: 'code',
-    width: 10,
+    width: 11,
   },
   first: { value: ({ messages, first }) => (messages === 0 ? '-' : first) },
   depth: { title: 'messages', value: usage('messages', 'maxMessages', exactText), sortBy: 'messages' },

@@ -106,6 +106,12 @@ export class Input {
   code(): number {
     return integerOf('the service code', this.operands[0]!, 1, 0xffff_ffff);
   }
+
+  /** Like `code`, but also accepts the 11 digits of an automatic dead letter queue. */
+  queueCode(): number {
+    const [text = ''] = this.operands;
+    return /^1\d{10}$/.test(text) ? Number(text) : this.code();
+  }
 }
 
 export function integerOf(what: string, text: string, min: number, max: number): number {

@@ -52,7 +52,7 @@ export function describeContract(contract: Contract, warn: (message: string) => 
 function checkDeadLetters(services: readonly (readonly [string, DescribedService])[], warn: (message: string) => void) {
   const byCode = new Map(services.map((entry) => [entry[1].code, entry]));
   for (const [name, { deadLetter, body }] of services) {
-    const [target, described] = byCode.get(deadLetter ?? 0) ?? [];
+    const [target, described] = (typeof deadLetter === 'number' && byCode.get(deadLetter)) || [];
     if (described === undefined) continue;
     if (described.kind !== 'queue')
       throw invalid(`${target} and the dead letter queue of ${name} have the code ${deadLetter}: change one of them`);

@@ -14,7 +14,7 @@ export interface Settings {
   readonly cache?: string;
   readonly keep?: { readonly ring: number };
   readonly linger?: string;
-  readonly deadLetter?: number;
+  readonly deadLetter?: number | 'drop';
   readonly maxDeliveries?: number;
   readonly order?: 'key';
   readonly rate?: string;

@@ -60,7 +60,7 @@ async function purgeMatching(client: Client, input: Input, filter: string): Prom
     latest = result;
   };
   try {
-    const result = await purgeInSteps(request, input.code(), filter, { dryRun, onProgress });
+    const result = await purgeInSteps(request, input.queueCode(), filter, { dryRun, onProgress });
     progress.stop();
     if (input.flag('json')) stdout.json(toJson(result));
     else stdout.lines(describe(result, dryRun));

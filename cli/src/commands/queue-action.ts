@@ -23,7 +23,7 @@ export function action(
     options: { ...options, ...adminOptions, json: { help: 'print the result as JSON' } },
     run: (input) =>
       withClient(input, command.name, async (client) => {
-        const fields = { code: input.code(), ...params(input) };
+        const fields = { code: input.queueCode(), ...params(input) };
         const answer = await withElapsed(command.name, adminRequest(client, input, fields));
         const text = result(answer, input);
         const json = input.flag('json');

@@ -42,7 +42,7 @@ export const peek: Command = {
       const limit = input.integer('limit', 1, 1000);
       const params = {
         do: 'peek',
-        code: input.code(),
+        code: input.queueCode(),
         exact: true,
         verbatim: true,
         ...(after !== undefined && { after }),
@@ -202,5 +202,5 @@ export const deleteQueue = action(
   (answer, input) =>
     answer.deleted === true
       ? ['deleted', ...effectLines(answer)].join('\n')
-      : new Failure(Exit.FAILED, `no queue ${input.code()} was declared at run time`),
+      : new Failure(Exit.FAILED, `no queue ${input.queueCode()} was declared at run time`),
 );

@@ -55,7 +55,11 @@ Exit codes: 1 some messages cannot be moved, or a restart has interrupted --limi
       };
       try {
         const request = (params: object) => adminRequest(client, input, params);
-        const result = await redriveInSteps(request, input.code(), { ...definedOnly(selection), dryRun, onProgress });
+        const result = await redriveInSteps(request, input.queueCode(), {
+          ...definedOnly(selection),
+          dryRun,
+          onProgress,
+        });
         progress.stop();
         const isSelective = (selection.filter ?? selection.group) !== undefined;
         if (input.flag('json')) stdout.json(toJson(result));

@@ -22,6 +22,12 @@ function limit(max: number, used: number, text: (value: number) => string): stri
   return `${text(max)}, ${Math.floor((100 * used) / max)} % used`;
 }
 
+function deadLetterText(declaredBy: string, deadLetter: Options['deadLetter']): string {
+  if (deadLetter === 'drop') return 'drop';
+  if (deadLetter !== 0) return `queue ${deadLetter}`;
+  return declaredBy === 'amqp' || declaredBy === 'dispatcher' ? 'none' : 'automatic';
+}
+
 /** The limits and options of a queue, under the names that the configuration file uses. */
 export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
   const options = queue.options as Options & QueueScheduling;
@@ -39,7 +45,7 @@ export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
     retain: duration(options.retain),
     ackTimeout: duration(options.ackTimeout),
     maxDeliveries: options.maxDeliveries === 0 ? 'unlimited' : exactText(options.maxDeliveries),
-    deadLetter: options.deadLetter === 0 ? 'none' : `queue ${options.deadLetter}`,
+    deadLetter: deadLetterText(queue.declaredBy, options.deadLetter),
     retry:
       typeof retry === 'object'
         ? `${retry.immediateRetries} at once, then ${duration(retry.initialDelay)} to ${duration(retry.maxDelay)}`

@@ -45,10 +45,11 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
   if (answer === undefined) return <Unavailable error={error} />;
   const [queue] = answer.items;
   if (queue === undefined) return <p class="empty">Unknown queue {code}.</p>;
-  const { name, groups, declaredBy, orphaned, storage, node } = queue;
-  const { deadLetter } = queue.options as { deadLetter: number };
+  const { name, groups, declaredBy, orphaned, storage, node, deadLetterQueue: deadLetter } = queue;
+  const owner = queue.origin || code;
   const holdsDeadLetters = description?.kind === 'queue' && description.holdsDeadLetters;
-  const may = me.rights.includes('queues') || (me.adminQueues ?? []).some(({ from, to }) => from <= code && code <= to);
+  const may =
+    me.rights.includes('queues') || (me.adminQueues ?? []).some(({ from, to }) => from <= owner && owner <= to);
   return (
     <>
       <section aria-labelledby="title">
@@ -69,7 +70,7 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
             </a>
           )}
           {may && holdsDeadLetters && <Redrive queue={queue} />}
-          {may && !orphaned && <PublishTest queue={queue} />}
+          {may && !orphaned && declaredBy !== 'dispatcher' && <PublishTest queue={queue} />}
           {may && <Purge queue={queue} />}
           {may && (declaredBy === 'admin' || orphaned) && <DeleteQueue queue={queue} />}
         </div>

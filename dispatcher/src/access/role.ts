@@ -1,6 +1,7 @@
 import { NO_TOKEN_SENT, TrunklineError } from '@trunkline/proto/internal';
 import type { MistypedClaim } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
+import { originCodeOf } from '../options/dead-letter-codes.js';
 import { type AccessValues, rights } from '../options/tables/access.js';
 import { type Restriction, RoleExpressions, type StreamRequest } from './role-expressions.js';
 
@@ -268,7 +269,7 @@ export class AccessRole {
    * permission `queues`, so the action must check every other queue that it affects with `mayAffect`.
    */
   forListedQueue(code: number): AccessRole | undefined {
-    const granting = this.parts.filter(({ definition }) => hasCode(definition.adminQueues, code));
+    const granting = this.parts.filter(({ definition }) => hasCode(definition.adminQueues, originCodeOf(code)));
     if (granting.length === 0 || this.may('queues')) return undefined;
     return new AccessRole({
       ...this.definition,
@@ -282,7 +283,7 @@ export class AccessRole {
   /** Whether an admin action that runs with this role may change a queue. */
   mayAffect(code: number): boolean {
     const { adminQueues } = this.definition;
-    return adminQueues === undefined || hasCode(adminQueues, code);
+    return adminQueues === undefined || hasCode(adminQueues, originCodeOf(code));
   }
 
   /** Returns the permissions that restrict an admin action, for the cluster node that runs the action. */

@@ -1,10 +1,12 @@
+import { deadLetterCodeOf } from '../options/dead-letter-codes.js';
 import type { Queue, QueueEntry } from '../queues/index.js';
 import type { AdminContext } from './context.js';
 
-/** Returns this node's dead letter queues, both native and AMQP. */
+/** Returns this node's dead letter queues, whether named, automatic or AMQP. */
 export function deadLetterQueues({ queues, broker }: AdminContext): Set<QueueEntry> {
   const codes = new Set(broker?.deadLetterCodes?.());
-  for (const { declaration } of queues.all()) codes.add(declaration.options.deadLetter);
+  for (const { declaration } of queues.all())
+    codes.add(declaration.by === 'dispatcher' ? declaration.code : deadLetterCodeOf(declaration.options));
   return new Set([...codes].flatMap((code) => queues.entry(code) ?? []));
 }
 

@@ -54,9 +54,9 @@ function compare(configuration: Configuration, queues: Queues): Findings {
     list.push({ path: '$.services', message: conflict.message });
   }
   for (const { text } of effects.filter(needsAttention)) found.warnings.push({ path: '$.services', message: text });
-  for (const { queue, declaration, orphaned } of queues.allStored()) {
-    const { code } = declaration;
-    if (!orphaned || queue.depth === 0 || (homes.has(code) && isLocal(code))) continue;
+  for (const entry of queues.allStored()) {
+    const { code } = entry.declaration;
+    if (!entry.orphaned || queues.storedCount(entry) === 0 || (homes.has(code) && isLocal(code))) continue;
     const message = `the data directory holds messages of queue ${code}, which this dispatcher would not serve`;
     found.warnings.push({ path: '$.services', message });
   }

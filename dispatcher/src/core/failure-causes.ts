@@ -78,13 +78,15 @@ export const failureCauses = {
   queue_discarded: {
     severity: 'warning',
     what: ['failed message discarded', 'failed messages discarded'],
-    advice: 'Fix the consumer, and give the queue a dead letter queue to keep such messages.',
+    advice:
+      'Fix the consumer. To keep such messages, remove "deadLetter": "drop", or give an AMQP queue a dead letter exchange.',
     command: 'queues',
   },
   dead_letter: {
     severity: 'warning',
     what: ['failure to move a dead letter', 'failures to move a dead letter'],
-    advice: 'Check that the dead letter queue exists, is bound and has room.',
+    advice:
+      'The messages stay in their queue. Check that the dead letter queue exists and is bound. If it is full, redrive or purge it.',
     command: 'queues',
   },
   publish: {

@@ -19,8 +19,11 @@ export interface QueueDeclaration {
   readonly amqp?: QueueName | undefined;
 }
 
-/** The origin of a queue: the configuration file, or a run-time declaration by an operator or AMQP client. */
-export type DeclaredBy = 'configuration' | 'admin' | 'amqp';
+/**
+ * The origin of a queue: the configuration file, a run-time declaration by an operator or AMQP client, or the dispatcher
+ * for an automatic dead letter queue.
+ */
+export type DeclaredBy = 'configuration' | 'admin' | 'amqp' | 'dispatcher';
 
 /** The queue metadata that is stored alongside the declaration. */
 export interface QueueState {

@@ -48,7 +48,7 @@ export interface QueueHost {
   groupSkipped(group: Group): void;
   publisherChanged(queue: Queue, publisher: Publisher): void;
   publisherForgotten(queue: Queue, publisher: Publisher): void;
-  /** Publishes a message to the queue's configured dead letter queue. */
+  /** Publishes a message to the queue's named or automatic dead letter queue. */
   deadLetter(queue: Queue, message: DeadLetter, confirm: Confirm): void;
   /**
    * Compiles a filter expression.

@@ -1,4 +1,5 @@
 import type { Clock, Log, Timers } from '@trunkline/proto/internal';
+import { deadLetterCodeOf } from '../options/dead-letter-codes.js';
 import type { QueueSettings } from '../options/tables/queues.js';
 import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
@@ -42,6 +43,8 @@ export class Queue {
    * failed messages then stay in the store.
    */
   awaitsBroker = false;
+  /** Set if an AMQP client has declared the queue, which then keeps failed messages only with a dead letter exchange. */
+  followsRabbitMq = false;
   readonly publishBuffer: PublishBuffer;
   readonly chunkSizes = new ChunkSizes();
   readonly chunks: ChunkSource;
@@ -169,9 +172,14 @@ export class Queue {
     return ackTimeout === 0 ? Number.POSITIVE_INFINITY : Math.floor(this.clock.now()) + ackTimeout;
   }
 
-  /** Whether the queue has a dead letter destination. Without one, dead letters are dropped. */
+  /** Whether the user has named a dead letter destination. Without one, expired messages are dropped. */
   get hasDeadLetters(): boolean {
-    return this.options.deadLetter !== 0 || this.onDeadLetter !== undefined || this.awaitsBroker;
+    return deadLetterCodeOf(this.options) !== 0 || this.onDeadLetter !== undefined || this.awaitsBroker;
+  }
+
+  /** Whether failed messages have a destination, which may be the automatic dead letter queue. */
+  get keepsFailed(): boolean {
+    return this.hasDeadLetters || (this.options.deadLetter === 0 && !this.followsRabbitMq);
   }
 
   get depth(): number {

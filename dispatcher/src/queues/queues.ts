@@ -13,7 +13,9 @@ import type { FailureName } from '../core/failure-causes.js';
 import { Failures } from '../core/failures.js';
 import type { Allocator } from '../core/slabs.js';
 import { MemoryBudget } from '../memory/budget.js';
+import { automaticCodeOf } from '../options/dead-letter-codes.js';
 import type { MessageFilter } from '../options/tables/queues.js';
+import { automaticDeclaration, DeadLetterMover } from './dead-letter-mover.js';
 import { Declaration, type QueueDeclaration } from './declaration.js';
 import { DeletionLog } from './deletion-log.js';
 import type { Group } from './groups/group.js';
@@ -23,8 +25,7 @@ import { QueueCounters } from './queue-counters.js';
 import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
-import { type AttributeWriter, deadCopy } from './redrive/dead-letter-attributes.js';
-import { originId } from './redrive/origin-id.js';
+import type { AttributeWriter } from './redrive/dead-letter-attributes.js';
 import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
 import { RecordList, type RecordSet } from './storage/record-set.js';
@@ -105,8 +106,7 @@ export class Queues implements QueueHost {
   private readonly entries = new QueueDirectory();
   /** Stored records that belong to other modules, such as the AMQP broker. */
   private foreign: RecordSet = new RecordList();
-  /** The last error code of each dead letter queue that is currently rejecting messages. */
-  private readonly deadLetterFailures = new Map<number, string>();
+  private readonly mover = new DeadLetterMover(this);
   private nextId = 1;
   private phase: 'restoring' | 'running' = 'running';
   private readonly queueTime: QueueTime;
@@ -225,46 +225,7 @@ export class Queues implements QueueHost {
   }
 
   deadLetter(queue: Queue, dead: DeadLetter, confirm: Confirm): void {
-    const { deadLetter } = queue.options;
-    const target = this.find(deadLetter);
-    if (target === undefined) {
-      this.deadLetterRefused(
-        deadLetter,
-        { code: 'UNKNOWN_SERVICE', message: 'the queue does not exist', retryable: true },
-        confirm,
-      );
-      return;
-    }
-    if (dead.holdBack?.([target])) return;
-    const { group, sequence, count, reason } = dead;
-    const origin = this.entries.of(queue);
-    const message = deadCopy(this, dead.bytes, dead.at, {
-      deadReason: reason,
-      deadOrigin: origin?.declaration.code ?? 0,
-      deadOriginId: origin && originId(origin),
-      deadGroup: group,
-      deadSequence: sequence,
-      deadCount: count,
-    });
-    target.publishBuffer.append(message, 0, message.length, 1, 0, {
-      assigned: () => confirm.assigned?.(),
-      stored: (...outcome) => {
-        this.deadLetterFailures.delete(deadLetter);
-        confirm.stored(...outcome);
-      },
-      refused: (_number, _count, refusal) => this.deadLetterRefused(deadLetter, refusal, confirm),
-    });
-  }
-
-  private deadLetterRefused(deadLetter: number, refusal: PublishRefusal, confirm: Confirm): void {
-    const { code, message } = refusal;
-    this.failures.note('dead_letter', message, deadLetter);
-    // Log each kind of failure only once, because the group retries every second.
-    if (this.deadLetterFailures.get(deadLetter) !== code) {
-      this.log.error({ deadLetter, code, error: message }, 'failed to move messages to the dead letter queue');
-    }
-    this.deadLetterFailures.set(deadLetter, code);
-    confirm.refused(0, 1, refusal);
+    this.mover.move(this.entries.of(queue)!, dead, confirm);
   }
 
   // ---- Store ----
@@ -290,13 +251,20 @@ export class Queues implements QueueHost {
     const { time } = restorer;
     if (time !== undefined) restorer.decoded(TIME_RECORD, () => this.queueTime.restore(time));
     for (const damage of contents.damages) this.addDamage(damage);
-    for (const restored of restorer.restore(this.queueTime.maxLag)) {
+    const all = restorer.restore(this.queueTime.maxLag);
+    const kept = new Map(drainsDeclared ? all.map(({ declaration, queue }) => [declaration.code, queue.depth]) : []);
+    for (const restored of all) {
       const { queue, declaration } = restored;
-      const isDeclared = declaration.by !== 'configuration';
-      const isDraining = isDeclared && !servesDeclared && drainsDeclared && queue.depth > 0;
+      const isDeclared = declaration.by === 'admin' || declaration.by === 'amqp';
+      const isDraining =
+        isDeclared &&
+        !servesDeclared &&
+        drainsDeclared &&
+        queue.depth + (kept.get(automaticCodeOf(declaration.code)) ?? 0) > 0;
       this.enter({ ...restored, served: (isDeclared && servesDeclared) || isDraining, recorded: true });
       if (isDraining) this.log.warn({ queue: declaration.code }, AWAY_FROM_HOME);
     }
+    for (const entry of this.entries) this.alignAutomatic(entry);
     this.foreign = restorer.foreign;
     for (const key of restorer.orphans) this.committer.record(key, null);
     // A copy that is opened as an ordinary store diverges from the log, so it must never pass for a copy again.
@@ -368,6 +336,7 @@ export class Queues implements QueueHost {
 
   private enter(entry: QueueEntry): void {
     this.entries.add(entry);
+    entry.queue.followsRabbitMq = entry.declaration.by === 'amqp';
     entry.queue.groupSet.serveAmqp(entry.declaration.servesAmqp);
     if (!this.timeTimer.active) this.timers.start(this.timeTimer, TIME_CHECK);
   }
@@ -409,6 +378,34 @@ export class Queues implements QueueHost {
     yield* this.entries;
   }
 
+  /** Returns a queue's automatic dead letter queue, which exists once it has kept a failed message. */
+  automaticOf(code: number): QueueEntry | undefined {
+    return this.entries.find(automaticCodeOf(code));
+  }
+
+  /** Like `automaticOf`, but creates the queue if necessary. */
+  openAutomatic(origin: QueueEntry): Queue {
+    const known = this.automaticOf(origin.declaration.code);
+    return (known ?? this.create(automaticDeclaration(origin.declaration), origin.served)).queue;
+  }
+
+  /** Counts the messages that are deleted with a queue, including those in its automatic dead letter queue. */
+  storedCount({ queue, declaration }: QueueEntry): number {
+    return queue.depth + (this.automaticOf(declaration.code)?.queue.depth ?? 0);
+  }
+
+  /** Gives an automatic dead letter queue the name, limits and availability of its origin. */
+  private alignAutomatic(origin: QueueEntry): void {
+    const entry = this.automaticOf(origin.declaration.code);
+    if (entry === undefined) return;
+    entry.served = origin.served;
+    const declaration = automaticDeclaration(origin.declaration);
+    if (entry.declaration.equals(declaration) || entry.queue.durable !== origin.queue.durable) return;
+    this.entries.redeclare(entry, declaration);
+    entry.queue.reconfigure(declaration.options);
+    this.storeDeclaration(entry);
+  }
+
   private stateBytes(): number {
     let bytes = 0;
     for (const { queue } of this.allStored())
@@ -437,8 +434,9 @@ export class Queues implements QueueHost {
     const wanted = new Map(declarations.map((declaration) => [declaration.code, declaration]));
     const configured = [...this.all()].filter(({ declaration }) => declaration.by === 'configuration');
     for (const entry of configured.filter(({ declaration }) => !wanted.has(declaration.code))) {
-      if (entry.queue.durable || entry.queue.depth > 0) {
+      if (entry.queue.durable || this.storedCount(entry) > 0) {
         entry.served = false;
+        this.alignAutomatic(entry);
         entry.queue.groupSet.endMembers(reason);
         this.listener?.removed(entry);
       } else this.forget(entry, reason);
@@ -496,11 +494,18 @@ export class Queues implements QueueHost {
       return known.queue;
     }
     if (known !== undefined) this.forget(known, 'the queue was redeclared');
-    const entry = { queue: new Queue(this, this.nextId++, options), declaration, served: true, recorded: false };
-    this.enter(entry);
-    this.storeDeclaration(entry);
+    const entry = this.create(declaration, true);
+    // The dead letters may have outlived a damaged record of their queue.
+    this.alignAutomatic(entry);
     this.listener?.declared(entry);
     return entry.queue;
+  }
+
+  private create(declaration: Declaration, served: boolean): QueueEntry {
+    const entry = { queue: new Queue(this, this.nextId++, declaration.options), declaration, served, recorded: false };
+    this.enter(entry);
+    this.storeDeclaration(entry);
+    return entry;
   }
 
   private redeclare(entry: QueueEntry, declaration: Declaration): void {
@@ -512,6 +517,7 @@ export class Queues implements QueueHost {
     entry.served = true;
     entry.queue.groupSet.serveAmqp(declaration.servesAmqp);
     if (orphaned) entry.orphaned = false;
+    this.alignAutomatic(entry);
     if (changed) entry.queue.reconfigure(declaration.options);
     if (changed || orphaned) this.storeDeclaration(entry);
     if (!served || renamed) this.listener?.declared(entry);
@@ -526,7 +532,7 @@ export class Queues implements QueueHost {
     if (
       known !== undefined &&
       known.queue.options.storage !== options.storage &&
-      (known.served || known.queue.depth > 0)
+      (known.served || this.storedCount(known) > 0)
     ) {
       throw new TrunklineError('OPTION_INVALID', `the storage of queue ${code} cannot be changed: delete it first`);
     }
@@ -589,6 +595,7 @@ export class Queues implements QueueHost {
     this.entries.delete(entry);
     const groups = [...queue.groups.values()];
     queue.close(reason);
+    this.remove(automaticCodeOf(entry.declaration.code), reason);
     if (entry.lifetime === 'temporary') this.deletedTemporary.add(queue.counters);
     if (served) this.listener?.removed(entry);
     if (!keepsBindings) this.listener?.deleted?.(entry);
@@ -670,6 +677,11 @@ export class Queues implements QueueHost {
 }
 
 function declaredElsewhereError({ declaration: { code, by } }: QueueEntry): TrunklineError {
-  const text = { configuration: 'in the configuration', admin: 'by an operator', amqp: 'by an AMQP client' }[by];
+  const text = {
+    configuration: 'in the configuration',
+    admin: 'by an operator',
+    amqp: 'by an AMQP client',
+    dispatcher: 'by the dispatcher',
+  }[by];
   return new TrunklineError('OPTION_INVALID', `queue ${code} is declared ${text}`);
 }

@@ -1,3 +1,4 @@
+import { originCodeOf } from '../options/dead-letter-codes.js';
 import type { Configuration } from './configuration.js';
 
 /** Names a node in a message. `node` may be `QueueHomes.anyHome`. */
@@ -95,12 +96,12 @@ export class QueueHomes {
 
   /** Returns the home that the configuration gives a queue, or else the default one. It may be `anyHome`. */
   assigned(code = 0): string | undefined {
-    return this.configured.get(code) ?? this.defaultHome;
+    return this.configured.get(originCodeOf(code)) ?? this.defaultHome;
   }
 
   /** Returns the other node that would store the queue with this code, or undefined if the queue would be local. */
   of(code: number): string | undefined {
-    const home = this.configured.get(code);
+    const home = this.configured.get(originCodeOf(code));
     return home === undefined ? this.main : this.other(home);
   }
 }

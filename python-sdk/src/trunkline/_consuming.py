@@ -90,7 +90,7 @@ class QueueMessage(DeliveredMessage):
     async def nack(self, *, delay: float | None = None, reason: str = "", permanent: bool = False) -> None:
         """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies.
 
-        With `permanent`, it becomes a dead letter at once, or is dropped if the queue has no `deadLetter`.
+        With `permanent`, it becomes a dead letter at once.
         """
         await self._source.settle(self._delivery, nack_settlement(delay, reason, permanent))
 

@@ -56,8 +56,8 @@ class PublishManyError(TrunklineError):
 class PermanentError(Exception):
     """Raise this error from a queue handler if no retry can succeed.
 
-    The message becomes a dead letter at once, with the error's text as its reason, or is dropped if the queue has no
-    `deadLetter`. In a loop, call `message.nack(permanent=True)` instead.
+    The message becomes a dead letter at once, with the error's text as its reason. In a loop, call
+    `message.nack(permanent=True)` instead.
     """
 
     # Identifies the class across copies of the package, such as one that a library has vendored.

@@ -57,7 +57,11 @@ class QueueInfo:
     code: int
     name: str
     declared_by: str
-    """`configuration` or `admin`."""
+    """`configuration`, `admin`, `amqp`, or `dispatcher` for an automatic dead letter queue."""
+    dead_letter_queue: int = 0
+    """The queue that `deadLetter` names, or else the automatic dead letter queue once it exists. Otherwise 0."""
+    origin: int = 0
+    """For an automatic dead letter queue, the queue that it belongs to. Otherwise 0."""
     orphaned: bool = False
     storage: str
     messages: int

@@ -3,7 +3,7 @@ const BRAND = Symbol.for('trunkline.PermanentError');
 
 /**
  * Throw this error from a queue handler if no retry can succeed. The message then becomes a dead letter at once, with the
- * error's message as its reason, or is dropped if the queue has no `deadLetter`. In a `for await` loop, call
+ * error's message as its reason. In a `for await` loop, call
  * `message.nack({ permanent: true })` instead, because a consumer does not see the exception that leaves a loop.
  */
 export class PermanentError extends Error {

@@ -18,7 +18,7 @@ export interface QueueOptions {
   readonly maxAge?: string;
   /** How long messages that every group has processed are retained for groups created later. Default: `"0s"`. */
   readonly retain?: string;
-  /** Messages older than this duration expire and go to the dead letter queue. Default: `"0s"` (never). */
+  /** Messages older than this duration expire, and go to `deadLetter` if it is a code. Default: `"0s"` (never). */
   readonly messageTtl?: string;
   /**
    * Policy when the queue is full: `refuse` rejects the publish with QUEUE_FULL, and `dropOldest` drops the oldest
@@ -48,13 +48,13 @@ export interface QueueOptions {
         /** Fraction by which the delays of different messages vary, from 0 to 1. Default: 0.2. */
         readonly jitter?: number;
       };
-  /**
-   * Number of failed deliveries after which a message is dead-lettered, or dropped if there is no dead letter queue.
-   * Default: 0 (no limit).
-   */
+  /** Number of failed deliveries after which a message is dead-lettered. Default: 0 (no limit). */
   readonly maxDeliveries?: number;
-  /** Service code of the dead letter queue. Default: none. */
-  readonly deadLetter?: number;
+  /**
+   * Service code of the queue for failed and expired messages, or `"drop"` to delete them. By default, an automatic dead
+   * letter queue keeps the failed ones, and expired ones are deleted.
+   */
+  readonly deadLetter?: number | 'drop';
   /** Limits of the window in which a message with a known `id` is recognized as a duplicate. */
   readonly deduplication?: {
     /** How long an ID is remembered. Default: `"10m"`. */
@@ -111,8 +111,12 @@ export interface QueueInfo {
   readonly code: number;
   /** Display name of the queue. */
   readonly name: string;
-  /** Whether the queue was declared in the configuration file or at run time (`admin`). */
-  readonly declaredBy: 'configuration' | 'admin';
+  /** Who declared the queue. `admin` and `amqp` do so at run time, and `dispatcher` marks an automatic dead letter queue. */
+  readonly declaredBy: 'configuration' | 'admin' | 'amqp' | 'dispatcher';
+  /** Code of the queue that `deadLetter` names, or else of the automatic dead letter queue once it exists. Otherwise 0. */
+  readonly deadLetterQueue?: number;
+  /** For an automatic dead letter queue, the code of the queue that it belongs to. Otherwise 0. */
+  readonly origin?: number;
   /** Whether the queue was removed from the configuration. Its messages are kept, but clients cannot reach them. */
   readonly orphaned?: boolean;
   /** Where the queue's messages are stored. */
@@ -204,7 +208,7 @@ export class QueueAdmin {
     await this.call({ do: 'declareQueue', code, options, ...optional });
   }
 
-  /** Deletes a queue with its messages and consumer groups. Resolves with false if the queue does not exist. */
+  /** Deletes a queue with its messages, groups and automatic dead letter queue. Resolves with false if the queue does not exist. */
   async delete(code: number): Promise<boolean> {
     return (await this.call<{ deleted: boolean }>({ do: 'deleteQueue', code })).deleted;
   }

@@ -15,7 +15,7 @@ export interface NackOptions {
   readonly delayMs?: number;
   /** Reason that is attached to the message if it is dead-lettered. Truncated to 1000 characters. */
   readonly reason?: string;
-  /** Dead-letters the message at once, or drops it if the queue has no `deadLetter`. Default: false. */
+  /** Dead-letters the message at once. Default: false. */
   readonly permanent?: boolean;
 }
 

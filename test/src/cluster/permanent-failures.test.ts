@@ -13,11 +13,12 @@ import { NatsServer } from '../support/nats-server.js';
 import { pythonTool, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
-function start(t: TestContext, cluster: object) {
-  const services = [
-    { code: 1, kind: 'queue' as const, maxDeliveries: 3, deadLetter: 2 },
-    { code: 2, kind: 'queue' as const },
-  ];
+const named = [
+  { code: 1, kind: 'queue', maxDeliveries: 3, deadLetter: 2 },
+  { code: 2, kind: 'queue' },
+];
+
+function start(t: TestContext, cluster: object, services: object[] = named) {
   const configuration = { services, dataDirectory: 'data', drain: '50ms', cluster };
   return Daemon.start({
     configuration: configuration as never,
@@ -75,3 +76,19 @@ for (const [sdk, fail, needs] of [
     assert.deepEqual(await fail(other.address), ['gone 1', 'gone 1']);
   });
 }
+
+test('another node finds the kept jobs of a queue that has a home of its own', requires('nats-server'), async (t) => {
+  await using nats = await NatsServer.start();
+  const cluster = { name: 'test', nats: [nats.url], home: 'b' };
+  const services = [{ code: 1, kind: 'queue', home: 'a' }];
+  await using _home = await start(t, { ...cluster, node: 'a' }, services);
+  await using other = await start(t, { ...cluster, node: 'b' }, services);
+  await using client = await connect(other.address, { log });
+  await using publisher = await connectPublisher(other.address, { log });
+  await publisher.publish(1, 'job');
+  const consumer = client.consume(1, { group: 'g' }, (message) => message.nack({ permanent: true }));
+  await until(async () => (await client.queues.list())[1]?.messages === 1, 'the job is kept');
+  await consumer.stop();
+  assert.equal((await client.queues.peek(10_000_000_001))[0]!.text, 'job');
+  assert.equal((await client.queues.redrive(1)).redriven, 1);
+});

@@ -18,7 +18,7 @@ test('a definition names the option that is wrong', () => {
   refuses(() => untyped(table)(1, { body, perUser: 'yes' }), /perUser must be true or false/);
   for (const code of [0, 1.5, '1', 2 ** 32]) refuses(() => untyped(call)(code), /code must be an integer/);
   for (const deadline of ['1.5s', '0s', 20_000, '20']) refuses(() => untyped(call)(1, { deadline }), /deadline must/);
-  refuses(() => queue(1, { body, maxDeliveries: 3 }), /maxDeliveries needs deadLetter/);
+  refuses(() => untyped(queue)(1, { body, deadLetter: 'keep' }), /deadLetter must be an integer .*, or "drop"/);
 });
 
 test('a contract refuses a repeated code, an invalid name and a value that is no definition', () => {

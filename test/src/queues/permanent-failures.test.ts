@@ -105,8 +105,8 @@ test('a loop fails a message permanently with nack, and the dead letter counts i
   assert.deepEqual([await deadLetters(), await depth()], [['first: invalid (3)', 'last: failed permanently (1)'], 0]);
 });
 
-test('without a dead letter queue, the message is dropped for its group only, logged, and stays dropped', async (t) => {
-  const { system, publish, runs, work, depth, client } = await start({});
+test('with "drop", the message is dropped for its group only, logged, and stays dropped', async (t) => {
+  const { system, publish, runs, work, depth, client } = await start({ deadLetter: 'drop' });
   const warn = t.mock.method(system.server.owner.queues.log, 'warn');
   const audited: string[] = [];
   client.consume(QUEUE, { group: 'audit' }, (message) => void audited.push(message.text()));

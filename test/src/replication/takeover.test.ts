@@ -76,6 +76,12 @@ test('replicated queues move to another node', requires('nats-server'), async (t
     const failing = client.consume(42, { group: 'g', ack: 'manual' }, (message) => message.nack());
     await system.until(async () => (await system.depth('d', 43)) === 1, 'the message is a dead letter');
     await failing.close();
+    await publisher.publish(43, 'twice');
+    const audit = client.consume(43, { group: 'audit', ack: 'manual' }, (message) =>
+      message.text() === 'twice' ? message.nack({ permanent: true }) : undefined,
+    );
+    await system.until(async () => (await system.depth('d', 10_000_000_043)) === 1, 'the failed message is kept');
+    await audit.close();
     await client.queues.declare(70);
     const before = await system.amqp('c');
     await before.channel.assertExchange('orders', 'topic');
@@ -105,6 +111,7 @@ test('replicated queues move to another node', requires('nats-server'), async (t
     await system.until(() => got.includes(6), 'the group continues');
     assert.deepEqual(got, [3, 5, 6]);
     assert.equal((await client.queues.peek(43))[0]!.text, 'poison');
+    assert.equal((await client.queues.redrive(10_000_000_043)).redriven, 1);
     assert.equal(await publisher.publish(70, 'declared'), 1);
     await before.closed;
     for (const node of ['b', 'c', 'd']) {

@@ -1,5 +1,6 @@
 import { isWellFormed, TrunklineError } from '@trunkline/proto/internal';
 import type { Actor } from '../../access/role.js';
+import { deadLetterCodeOf } from '../../options/dead-letter-codes.js';
 import type { QueueDeclaration } from '../../queues/declaration.js';
 import { accessEffects } from '../../routing/plan/access-effects.js';
 import { deletionOf, isSizeLimit, mayDelete, measureDeletion } from '../../routing/plan/deleted-messages.js';
@@ -51,7 +52,7 @@ export async function declareQueue(dispatcher: AdminContext, fields: Fields, act
     const { configuration } = dispatcher;
     effects.unshift(...accessEffects(configuration, { ...configuration, queues: [...configuration.queues, next] }));
   }
-  const { deadLetter } = next.options;
+  const deadLetter = deadLetterCodeOf(next.options);
   if (deadLetter !== 0 && queues.find(deadLetter) === undefined) effects.push(missingDeadLetterQueue(next));
   effects.push(...sharedName(next, queues));
   if (owner?.kind === 'range') effects.push(...displacedStreams(registry, code));
@@ -69,10 +70,13 @@ function checkOtherQueues(dispatcher: AdminContext, actor: Actor, { code, name, 
   const { queues, configuration, owners } = dispatcher;
   if (owners.find(code)?.kind === 'range')
     throw actor.role.refusal(`has "adminQueues", and may not take the code ${code} from a live service`);
-  if (options.deadLetter !== 0) checkAffected(actor, options.deadLetter, 'would receive the dead letters');
+  const deadLetter = deadLetterCodeOf(options);
+  if (deadLetter !== 0) checkAffected(actor, deadLetter, 'would receive the dead letters');
   checkDeadLetterSources(dispatcher, actor, code);
   // Clients could no longer use a name that two queues have.
-  const declared = [...queues.allStored()].map(({ declaration }) => declaration);
+  const declared = [...queues.allStored()]
+    .map(({ declaration }) => declaration)
+    .filter(({ by }) => by !== 'dispatcher');
   for (const other of [...configuration.queues, ...declared])
     if (other.name === name) checkAffected(actor, other.code, 'has the same name');
 }

@@ -10,6 +10,8 @@ import {
 import type { VirtualHostRight } from '../../access/role.js';
 import { hex } from '../../core/hex.js';
 import { sleep } from '../../core/waiting.js';
+import { maxAdminCode } from '../../options/dead-letter-codes.js';
+import { maxCode } from '../../options/units.js';
 import type { Group, MessageFilter, Queue } from '../../queues/index.js';
 import { ReadWindow } from '../../queues/storage/read-window.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
@@ -43,7 +45,7 @@ const code = {
     description: 'Service code of the queue.',
     type: 'integer',
     minimum: 1,
-    maximum: 0xffff_ffff,
+    maximum: maxAdminCode,
     required: true,
   },
 } as const satisfies Inputs;
@@ -66,6 +68,7 @@ const configuring = actionsWith('configure');
 const reading = actionsWith('read');
 
 const declaration = {
+  code: { ...code.code, maximum: maxCode },
   name: { description: 'Display name of the queue. Defaults to the service code.', type: 'string', maxLength: 128 },
   options: { description: 'Queue options, in the format of the configuration file.', default: {} },
   discard: { description: 'Apply the options even if they delete stored messages.', type: 'boolean', default: false },
@@ -88,7 +91,7 @@ export const queueActions: Readonly<Record<string, Action>> = {
   ),
   deleteQueue: unfiltered(
     configuring(
-      'Deletes a queue that was declared at run time, or that is no longer in the configuration.',
+      'Deletes a queue that is not in the configuration, together with its automatic dead letter queue.',
       {},
       async (dispatcher, fields, actor) => {
         const { queues, reloader } = dispatcher;

@@ -1,5 +1,6 @@
 import { shown, TrunklineError } from '@trunkline/proto/internal';
 import type { Actor } from '../../access/role.js';
+import { originCodeOf } from '../../options/dead-letter-codes.js';
 import type { QueueEntry, RedriveDestination } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { invalid } from '../input.js';
@@ -15,7 +16,7 @@ export function destinationOf(
   from: number,
   to: number | string,
 ): RedriveDestination {
-  const source = asDestination(context, context.queues.entry(from)!);
+  const source = asDestination(context, context.queues.stored(originCodeOf(from)) ?? context.queues.entry(from)!);
   const entry = typeof to === 'number' ? context.queues.entry(to) : named(context, source.vhost, to);
   if (entry === undefined) {
     const text = `the destination ${shown(to)} is not a queue on the node and in the virtual host of queue ${from}`;
@@ -28,8 +29,7 @@ export function destinationOf(
   const destination = asDestination(context, entry);
   if (destination.vhost !== source.vhost)
     invalid(`the destination ${shown(to)} must be in the virtual host ${shown(source.vhost)}, like queue ${from}`);
-  if (destination.code === source.code)
-    invalid(`the destination ${shown(to)} is the queue that holds the dead letters`);
+  if (destination.code === from) invalid(`the destination ${shown(to)} is the queue that holds the dead letters`);
   return destination;
 }
 
@@ -46,6 +46,7 @@ function asDestination({ broker }: AdminContext, { queue, declaration }: QueueEn
 
 function named(context: AdminContext, vhost: string, name: string): QueueEntry | undefined {
   const matches = [...context.queues.all()]
+    .filter(({ declaration }) => declaration.by !== 'dispatcher')
     .filter(({ declaration }) => declaration.name === name || declaration.amqp?.name === name)
     .filter((entry) => asDestination(context, entry).vhost === vhost);
   if (matches.length > 1) invalid(`several queues are named ${shown(name)}: use the code of the destination`);

@@ -1,9 +1,11 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Actor } from '../../access/role.js';
+import { deadLetterCodeOf, originCodeOf } from '../../options/dead-letter-codes.js';
 import type { Queues } from '../../queues/index.js';
 import { redrive } from '../../queues/redrive/redrive.js';
 import { RedriveSteps } from '../../queues/redrive/steps.js';
 import type { AdminContext } from '../context.js';
+import { deadLetterQueues } from '../dead-letter-queues.js';
 import type { Fields, Inputs } from '../input.js';
 import { destinationOf } from './redrive-destination.js';
 import { checkAffected, checkAmqpQueue, roleFilterOf } from './restrictions.js';
@@ -92,7 +94,8 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
     until,
     limit,
     filter: roleFilterOf(dispatcher, actor, filter),
-    origin: deadLetterQueue === code ? undefined : code,
+    // An automatic dead letter queue has only one origin.
+    origin: originCodeOf(deadLetterQueue) === originCodeOf(code) ? undefined : code,
     group,
     to: to === undefined ? undefined : destinationOf(dispatcher, actor, deadLetterQueue, to),
     mayReceive: (destination) => actor.role.mayAffect(destination),
@@ -111,8 +114,14 @@ async function runStep(dispatcher: AdminContext, fields: RedriveFields, actor: A
  * Returns the code of the dead letter queue to read. The user may name either that queue or the queue whose messages
  * failed.
  */
-function deadLetterQueueOf({ queues, broker }: AdminContext, code: number): number {
-  const deadLetter = queues.find(code)?.options.deadLetter ?? 0;
+function deadLetterQueueOf(dispatcher: AdminContext, code: number): number {
+  const { queues, broker } = dispatcher;
+  const entry = queues.entry(code);
+  if (entry === undefined) return code;
+  const deadLetter = deadLetterCodeOf(entry.queue.options);
+  const automatic = queues.automaticOf(code);
+  if (deadLetter === 0 && automatic !== undefined)
+    return deadLetterQueues(dispatcher).has(entry) ? code : automatic.declaration.code;
   const sources = deadLetter === 0 ? (broker?.redriveSources?.(code) ?? []) : [deadLetter];
   if (sources.length === 0) return code;
   for (const { queue } of queues.all()) if (queue.options.deadLetter === code) return code;

@@ -1,3 +1,4 @@
+import { originCodeOf } from '../../options/dead-letter-codes.js';
 import { expiryText } from '../../routing/certificate-expiry.js';
 import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
@@ -58,8 +59,10 @@ export async function addConfigurationProblems(dispatcher: AdminContext, problem
       command: 'trunkline queues',
     });
   }
-  await core.background.each(queues.allStored(), ({ served, queue: { depth }, declaration: { code, name, by } }) => {
-    if (served) return undefined;
+  await core.background.each(queues.allStored(), (entry) => {
+    const { code, name, by } = entry.declaration;
+    if (entry.served || (by === 'dispatcher' && queues.stored(originCodeOf(code)) !== undefined)) return undefined;
+    const depth = queues.storedCount(entry);
     // Other nodes look for a queue that was declared at run time only at the node that `cluster.home` names.
     const why =
       by !== 'configuration' || homes.has(code) ? 'is assigned to another node' : 'is not in the configuration';

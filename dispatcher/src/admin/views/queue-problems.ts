@@ -1,4 +1,5 @@
 import type { Moment } from '../../core/columns.js';
+import { originCodeOf } from '../../options/dead-letter-codes.js';
 import { KEY_LIMITS } from '../../queues/groups/key-order.js';
 import type { Group, QueueEntry } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
@@ -119,7 +120,7 @@ const groupText = (name: string): string => (name === '' ? 'a consumer without a
 const peekCommand = (code: number, sequence: number): string =>
   `trunkline peek ${code} --after ${sequence - 1} --limit 1`;
 
-function fullProblem({ queue }: QueueEntry, { limit, fill }: QueueHealth): GroupProblem {
+function fullProblem({ queue, declaration }: QueueEntry, { limit, fill }: QueueHealth): GroupProblem {
   const { option, unit, used, max, drops } = limit!;
   const amount =
     unit === 'bytes' ? `${bytesText(used)} of ${bytesText(max)}` : `${exactText(used)} of ${counted(max, 'message')}`;
@@ -132,7 +133,10 @@ function fullProblem({ queue }: QueueEntry, { limit, fill }: QueueHealth): Group
     kind: 'full',
     text: `${Math.floor(100 * fill)}% full, ${amount}`,
     messages: unit === 'bytes' ? queue.depth : used,
-    advice: `At its limit, the queue ${effect}. ${remedy}, or raise ${option}.`,
+    advice:
+      declaration.by === 'dispatcher'
+        ? `At its limit, failed messages stay in queue ${originCodeOf(declaration.code)}. Redrive or purge the dead letters, or raise ${option} of that queue.`
+        : `At its limit, the queue ${effect}. ${remedy}, or raise ${option}.`,
     command: 'trunkline queues',
   };
 }
@@ -223,7 +227,7 @@ function failingProblem(group: Group, declaration: QueueEntry['declaration']): G
     kind: 'failing',
     text: `message ${firstFailing} has failed ${states.countOf(firstFailing)} times in ${groupText(name)}${more}`,
     messages: failingCount,
-    advice: `Check the consumer's log for errors and for jobs that outlast ackTimeout, then fix the consumer or remove the message. Set maxDeliveries and deadLetter to move failing messages aside.${keyOrder !== undefined || declaration.servesAmqp ? '' : ORDER_BY_KEY}`,
+    advice: `Check the consumer's log for errors and for jobs that outlast ackTimeout, then fix the consumer or remove the message. Set maxDeliveries to move failing messages aside.${keyOrder !== undefined || declaration.servesAmqp ? '' : ORDER_BY_KEY}`,
     command: peekCommand(declaration.code, firstFailing),
   };
 }

@@ -1,12 +1,16 @@
 import { array, counter, flag, integer, type ListColumn, text } from '../../core/columns.js';
+import { deadLetterCodeOf, originCodeOf } from '../../options/dead-letter-codes.js';
 import { idleReason } from '../../queues/groups/idle-reason.js';
 import type { Group, Member, QueueEntry } from '../../queues/index.js';
+import type { AdminContext } from '../context.js';
 import type { List } from '../query/list.js';
 
 /** A queue, plus the values of its row that must be loaded from the store. */
 interface LoadedQueue {
   readonly entry: QueueEntry;
   readonly memory: { readonly maxMessage: number };
+  /** The queue's automatic dead letter queue, if it exists. */
+  readonly automatic: QueueEntry | undefined;
   /** Time the oldest message was stored, on the queue's clock. */
   oldest: number | undefined;
 }
@@ -29,8 +33,16 @@ export const queues = {
     amqpName: text('Name of the queue for AMQP clients.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
     id: integer('ID of the queue in the store.', ({ entry }) => entry.queue.id),
     declaredBy: text(
-      '"configuration", or "admin" if the queue was declared at run time.',
+      '"configuration", "admin" or "amqp" if the queue was declared at run time, or "dispatcher" for an automatic dead letter queue.',
       ({ entry }) => entry.declaration.by,
+    ),
+    deadLetterQueue: integer(
+      'Code of the queue that "deadLetter" names, or else of the automatic dead letter queue once it exists. Otherwise 0.',
+      ({ entry, automatic }) => deadLetterCodeOf(entry.declaration.options) || (automatic?.declaration.code ?? 0),
+    ),
+    origin: integer(
+      'For an automatic dead letter queue, the code of the queue that it belongs to. Otherwise 0.',
+      ({ entry: { declaration } }) => (declaration.by === 'dispatcher' ? originCodeOf(declaration.code) : 0),
     ),
     orphaned: flag('Whether the queue is stored, but no longer configured on this node.', ({ entry }) => !entry.served),
     storage: text('"disk" or "memory".', ({ entry }) => entry.declaration.options.storage),
@@ -57,19 +69,22 @@ export const queues = {
     options,
   },
   *all(dispatcher) {
-    for (const entry of dispatcher.queues.allStored())
-      yield { entry, memory: dispatcher.core.memory, oldest: undefined };
+    for (const entry of dispatcher.queues.allStored()) yield loaded(dispatcher, entry);
   },
   key: ({ entry }) => entry.declaration.code,
   find(dispatcher, key) {
     const entry = dispatcher.queues.stored(key as number);
-    return entry && { entry, memory: dispatcher.core.memory, oldest: undefined };
+    return entry && loaded(dispatcher, entry);
   },
   slow: ['oldestAgeMs'],
   async read(row) {
     row.oldest = await row.entry.queue.chunks.oldest().catch(() => undefined);
   },
 } satisfies List<LoadedQueue>;
+
+function loaded({ core, queues }: AdminContext, entry: QueueEntry): LoadedQueue {
+  return { entry, memory: core.memory, automatic: queues.automaticOf(entry.declaration.code), oldest: undefined };
+}
 
 function groupView(group: Group) {
   const { name, position, waitingCount, inFlightCount, members, paused, filter } = group;

@@ -1,4 +1,5 @@
 import { writeJson } from '@trunkline/proto/internal';
+import { maxAdminCode } from '../../options/dead-letter-codes.js';
 import type { Rule } from '../../params/rule.js';
 import { choicesOf, descriptionOf, fieldsOf, typesOf } from '../../params/shape.js';
 import { answerTime } from '../../routing/service.js';
@@ -48,7 +49,9 @@ export const service: View = {
   right: 'view',
   at: 'queue',
   summary: 'The kind and name of a service code, and the params schema of a live service.',
-  inputs: { code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: 0xffff_ffff, required: true } },
+  inputs: {
+    code: { description: 'Service code.', type: 'integer', minimum: 1, maximum: maxAdminCode, required: true },
+  },
   // Every node knows the live services, so their description does not depend on the home of the queues.
   isLocal: ({ registry }, { code }) => registry.service(code as number) !== undefined,
   async show(dispatcher, fields) {

@@ -157,11 +157,7 @@ export class Contracts {
 
   private limitAttempts(index: number): void {
     const queue = this.services[index] as Record<string, unknown>;
-    if (queue.deadLetter !== undefined) queue.maxDeliveries ??= MAX_DELIVERIES;
-    else if (queue.maxDeliveries !== undefined && queue.maxDeliveries !== 0) {
-      const message = 'a job would be deleted after its last attempt; add "deadLetter", or remove "maxDeliveries"';
-      this.document.report(['services', index, 'maxDeliveries'], message, 'key');
-    }
+    if (typeof queue.deadLetter === 'number') queue.maxDeliveries ??= MAX_DELIVERIES;
   }
 
   private addDeadLetterQueues(): void {

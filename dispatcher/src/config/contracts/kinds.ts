@@ -18,7 +18,7 @@ const IMPLIED: Readonly<Record<Kind, Dictionary>> = {
   queue: { kind: 'queue', retry: { immediateRetries: 0, initialDelay: '5s', maxDelay: '1h' } },
 };
 
-/** The limit of attempts of a queue that has a dead letter queue. */
+/** The limit of attempts of a queue that names a dead letter queue. */
 export const MAX_DELIVERIES = 10;
 
 /** Whether an edge can obtain a service from a central dispatcher. */

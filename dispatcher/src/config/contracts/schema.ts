@@ -1,9 +1,11 @@
 // The option `contracts`, and the format of the files that it names.
+
 import { dictionary, distinctAndNotEmpty, either, list, section, shorthand } from '../../options/containers.js';
 import type { In } from '../../options/option.js';
+import { deadLetterOption } from '../../options/tables/queues.js';
 import { provider } from '../../options/tables/streams.js';
 import { maxCode } from '../../options/units.js';
-import { choice, flag, integer, pathText, plain, queueCode, string } from '../../options/values.js';
+import { choice, flag, integer, pathText, plain, string } from '../../options/values.js';
 
 export const contractsOption = list(
   'a list of contract files such as ["shop.contract.json"]',
@@ -43,7 +45,7 @@ const contractService = section('', {
   cache: setting,
   keep: section('', { ring: setting.required() }),
   linger: setting,
-  deadLetter: queueCode(''),
+  deadLetter: deadLetterOption(''),
   maxDeliveries: setting,
   order: setting,
   rate: setting,

@@ -21,7 +21,6 @@ export const findingSubjects = {
   'any-user': ['service', 'role'],
   'large-params': ['service'],
   'endless-retries': ['service'],
-  'dropped-jobs': ['service'],
   'shared-dead-letters': ['service'],
   'short-drain': ['service'],
 } as const satisfies Record<string, readonly SubjectKind[]>;

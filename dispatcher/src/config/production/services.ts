@@ -1,5 +1,7 @@
 // The findings about work that is lost or repeated.
+
 import { durationText } from '../../core/words.js';
+import { deadLetterCodeOf } from '../../options/dead-letter-codes.js';
 import type { Configuration } from '../../routing/configuration.js';
 import { quoted } from '../../routing/plan/effect.js';
 import { common } from '../../routing/plan/permission-changes.js';
@@ -9,17 +11,14 @@ export function* queueFindings({ queues, access }: Configuration, entries: Entri
   const deadLetterQueues = new Set(queues.map(({ options }) => options.deadLetter));
   const teams = access?.roles.filter(({ adminQueues }) => adminQueues !== undefined) ?? [];
   for (const { code, name, options } of queues) {
-    const { maxDeliveries, deadLetter } = options;
+    const deadLetter = deadLetterCodeOf(options);
     const service = entries.ofQueue(code);
     const finding = { at: service.at, service };
-    if (maxDeliveries > 0 && deadLetter === 0)
-      yield { ...finding, name: 'dropped-jobs', message: `${quoted(name)} deletes failed jobs: set "deadLetter"` };
-    if (maxDeliveries === 0 && (deadLetter !== 0 || !deadLetterQueues.has(code))) {
-      const remedy = `set "maxDeliveries"${deadLetter === 0 ? ' and "deadLetter"' : ''}`;
+    if (options.maxDeliveries === 0 && (deadLetter !== 0 || !deadLetterQueues.has(code))) {
       yield {
         ...finding,
         name: 'endless-retries',
-        message: `${quoted(name)} retries a failing job forever: ${remedy}`,
+        message: `${quoted(name)} retries a failing job forever: set "maxDeliveries"`,
       };
     }
     for (const { name: role, adminQueues } of teams) {

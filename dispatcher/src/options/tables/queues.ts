@@ -21,6 +21,8 @@ const MAX_RETENTION = parseDuration('36500d')!;
 
 const retryBackoff = backoff(2, '100ms');
 export const queueRetryForms = [choice(['immediate']), retryBackoff] as const;
+export const deadLetterOption = (text: string) =>
+  either('the service code of a queue, or "drop"', text, queueCode(''), choice(['drop']));
 
 /** The options of a queue, in the configuration file or in a declaration at run time. */
 export const queueOptions = {
@@ -43,7 +45,7 @@ export const queueOptions = {
     MAX_RETENTION,
   ).default('0s'),
   messageTtl: durationOrZero(
-    'Age at which undelivered messages expire and move to `deadLetter`. It counts from the end of a delay. `"0s"` disables expiry.',
+    'Age at which undelivered messages expire. They move to the queue that `deadLetter` names, or are deleted. It counts from the end of a delay. `"0s"` disables expiry.',
     MAX_RETENTION,
   ).default('0s'),
   ackTimeout: durationOrZero(
@@ -57,9 +59,11 @@ export const queueOptions = {
   maxDeliveries: integer(
     0,
     1_000_000,
-    'Number of failed delivery attempts after which a message moves to `deadLetter`, or is dropped if there is no dead letter queue. `0` means unlimited attempts.',
+    'Number of failed delivery attempts after which a message becomes a [dead letter](dead-letters.md). `0` means unlimited attempts.',
   ).default(0),
-  deadLetter: queueCode('Service code of the queue that receives failed and expired messages.').orElse(0),
+  deadLetter: deadLetterOption(
+    'Service code of the queue that receives failed and expired messages, or `"drop"` to delete them. If omitted, failed messages are kept in an [automatic dead letter queue](dead-letters.md), and expired ones are deleted.',
+  ).orElse(0),
   deduplication: section('Limits of the window in which the queue stores a message with a given ID only once.', {
     window: duration(
       'How long the queue remembers a [message ID](publishing.md#idempotent-publishing).',
@@ -122,7 +126,7 @@ export type RetryPolicy = Backoff | 'immediate';
 
 export const queueDefaults: QueueOptions = queueSection.read(undefined);
 
-/** Default queue options. By default, a queue has no message count limit and no dead letter queue. */
+/** Default queue options. By default, a queue has no message count limit and names no dead letter queue. */
 export const queueOptionDefaults = defaultsOf(queueOptions) as Readonly<
   Omit<Required<QueueOptionsInput>, 'maxMessages' | 'deadLetter'>
 >;

@@ -2,6 +2,8 @@
 export interface DeadLetterCause {
   readonly count: number;
   readonly reason: string;
+  /** False if no consumer has failed the message, as when it has expired. A consumer can give any `reason`. */
+  readonly hasFailed: boolean;
   /** Size of the message, once it has had to wait for memory. */
   readonly size?: number;
 }

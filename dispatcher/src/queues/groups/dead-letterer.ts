@@ -23,7 +23,7 @@ export const DEAD_LETTER_DEFERRED: PublishRefusal = {
   retryable: true,
 };
 
-/** Moves a consumer group's failed messages to the dead letter queue, or drops them if none is configured. */
+/** Moves a consumer group's failed messages to the dead letter queue, or drops them if there is none. */
 export class DeadLetterer {
   private readonly waiting = new DeadLetterList();
   private readonly deferred = new Map<number, DeadLetterCause>();
@@ -68,12 +68,12 @@ export class DeadLetterer {
   /** Yields the sequence numbers of the expired messages that are waiting. */
   *expired(): Generator<number> {
     for (const list of [this.waiting, this.deferred, ...this.blocked.values()])
-      for (const [sequence, { reason }] of list) if (reason === 'expired') yield sequence;
+      for (const [sequence, { reason, hasFailed }] of list) if (!hasFailed && reason === 'expired') yield sequence;
   }
 
-  add(sequence: number, count: number, reason: string): void {
+  add(sequence: number, count: number, reason: string, hasFailed = true): void {
     this.group.states.deadLetter(sequence, false);
-    this.waiting.set(sequence, { count, reason });
+    this.waiting.set(sequence, { count, reason, hasFailed });
     this.run();
   }
 
@@ -153,7 +153,7 @@ export class DeadLetterer {
       this.defer(sequence, cause);
       return true;
     }
-    if (!group.queue.hasDeadLetters) {
+    if (!(cause.hasFailed ? group.queue.keepsFailed : group.queue.hasDeadLetters)) {
       list.delete(sequence);
       this.dropOrRequeue(sequence, cause);
       return true;

@@ -89,10 +89,11 @@ export class FailedMessages {
   /** See `Group.reject`. */
   reject(parts: readonly Range[], reason: string, deliveries: number): void {
     const { group } = this;
+    const hasFailed = reason === 'rejected';
     for (const { first, last } of parts) {
-      if (group.queue.hasDeadLetters) {
+      if (hasFailed ? group.queue.keepsFailed : group.queue.hasDeadLetters) {
         for (let sequence = first; sequence <= last; sequence++) {
-          group.deadLetterer.add(sequence, group.states.countOf(sequence) + deliveries, reason);
+          group.deadLetterer.add(sequence, group.states.countOf(sequence) + deliveries, reason, hasFailed);
         }
         continue;
       }
@@ -107,12 +108,12 @@ export class FailedMessages {
     const { group } = this;
     const { states, queue } = group;
     // A dead letter exchange knows only RabbitMQ's reasons, and drops a message with any other one if it returns.
-    const cause = queue.options.deadLetter === 0 ? 'rejected' : reason;
+    const cause = queue.followsRabbitMq ? 'rejected' : reason;
     for (const { first, last } of parts) {
       for (let sequence = first; sequence <= last; sequence++) {
         if (states.isSettled(sequence)) continue;
         states.setCount(sequence, states.countOf(sequence) + 1);
-        if (queue.hasDeadLetters) group.deadLetterer.add(sequence, states.countOf(sequence), cause);
+        if (queue.keepsFailed) group.deadLetterer.add(sequence, states.countOf(sequence), cause);
         else {
           queue.host.noteFailure('queue_discarded', queue, 1);
           queue.host.noteDeleted(queue, 1, 'a handler failed them permanently', group.name, reason);
@@ -130,7 +131,7 @@ export class FailedMessages {
     if (group.queue.hasDeadLetters) {
       // Until the dead letter is stored, a crash must not let the consumer resume after the message.
       positionReports?.pending(sequence);
-      group.deadLetterer.add(sequence, states.countOf(sequence), 'expired');
+      group.deadLetterer.add(sequence, states.countOf(sequence), 'expired', false);
       return;
     }
     this.noteDiscarded(1, 'expired');

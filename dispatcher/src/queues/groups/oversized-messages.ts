@@ -42,7 +42,7 @@ export class OversizedMessages {
     // no consumer has seen.
     if (waited < TOO_LARGE_LIMIT || !group.queue.hasDeadLetters) {
       group.delay(first, now + TOO_LARGE_RETRY, fresh);
-    } else group.deadLetterer.add(first, count, 'too large for every consumer');
+    } else group.deadLetterer.add(first, count, 'too large for every consumer', false);
     return undefined;
   }
 }

@@ -275,7 +275,7 @@ export class PublishBuffer {
     // only an oversized message fails.
     if (bytes > maxMessage) return QUEUE_FULL;
     if (full === 'dropOldest' && confirm.needsRoom !== true) return undefined;
-    if (this.fits(bytes, count, maxMessages, maxBytes)) return undefined;
+    if (this.fits(bytes, count, maxMessages, maxBytes) || confirm.ignoresLimits === true) return undefined;
     const limit = sizeLimitOf(queue.options);
     const room = { messages: limit.messages - this.count - count, bytes: limit.bytes - this.bytes - bytes };
     // Messages that would not even fit into an empty queue must not displace the retained ones.

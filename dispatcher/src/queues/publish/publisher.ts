@@ -20,6 +20,8 @@ export interface Confirm {
   delayed?(reason: PublishRefusal): boolean;
   /** If set, a full queue refuses the messages even if it would otherwise drop its oldest ones. */
   readonly needsRoom?: boolean;
+  /** If set, the messages are accepted beyond `maxMessages` and `maxBytes`. */
+  readonly ignoresLimits?: boolean;
 }
 
 export interface PublishRefusal {

@@ -265,6 +265,17 @@ class Redrive {
     return this.source.durable && this.queues.memory.isFull && this.queues.find(code)?.durable === false;
   }
 
+  /**
+   * Whether the destination has failed messages that wait for room in the source, its automatic dead letter queue. If
+   * both are full, neither could make room for the other. The move does not change their total size.
+   */
+  private unblocks({ code }: RedriveRoute): boolean {
+    const destination = this.queues.find(code);
+    if (destination?.options.full !== 'refuse' || this.queues.automaticOf(code)?.queue !== this.source) return false;
+    for (const group of destination.allGroups()) if (group.pendingDeadLetters > 0) return true;
+    return false;
+  }
+
   private confirmFor(route: RedriveRoute, sequence: number): Confirm {
     const { source } = this;
     const setMoving = (moving: boolean) => {
@@ -282,6 +293,7 @@ class Redrive {
     };
     return {
       needsRoom: true,
+      ignoresLimits: this.unblocks(route),
       // The commit that stores the copy also removes the dead letter, so after a crash exactly one of them exists.
       assigned: () => setMoving(true),
       stored: () => {

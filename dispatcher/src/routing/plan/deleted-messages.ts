@@ -1,3 +1,4 @@
+import { deadLetterCodeOf } from '../../options/dead-letter-codes.js';
 import type { Queue, QueueOptions } from '../../queues/index.js';
 import type { Range } from '../../queues/ranges.js';
 import { timesOf } from '../../queues/storage/stored-message.js';
@@ -48,7 +49,7 @@ function limitsOf({ maxMessages, maxBytes, maxAge, messageTtl, retain, maxDelive
     maxAge: orUnlimited(maxAge),
     messageTtl: orUnlimited(messageTtl),
     retain,
-    maxDeliveries: orUnlimited(deadLetter === 0 ? maxDeliveries : 0),
+    maxDeliveries: orUnlimited(deadLetter === 'drop' ? maxDeliveries : 0),
   };
 }
 
@@ -68,7 +69,7 @@ class Tally {
     if (queue.depth === 0) return undefined;
     const [before, after] = [limitsOf(queue.options), limitsOf(options)];
     // Expired messages wait for the first consumer group, and for room in the dead letter queue.
-    const dropsExpired = queue.options.deadLetter !== 0 && options.deadLetter === 0;
+    const dropsExpired = deadLetterCodeOf(queue.options) !== 0 && deadLetterCodeOf(options) === 0;
     if (dropsExpired) before.messageTtl = NO_LIMIT;
     const dropsUnfinished = options.full === 'dropOldest';
     for (const name of ['maxMessages', 'maxBytes'] as const) {

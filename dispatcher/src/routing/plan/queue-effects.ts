@@ -1,4 +1,5 @@
 import { counted, durationText, exactText, listText } from '../../core/words.js';
+import { automaticCodeOf, deadLetterCodeOf } from '../../options/dead-letter-codes.js';
 import { sameValue } from '../../options/json.js';
 import { Declaration, type QueueDeclaration } from '../../queues/declaration.js';
 import type { QueueEntry, QueueName, Queues } from '../../queues/index.js';
@@ -71,6 +72,7 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
   for (const entry of queues.allStored()) {
     const { code, by, amqp, options } = entry.declaration;
     const [service, next] = [live.get(code), byCode.get(code)];
+    const stored = queues.storedCount(entry);
     if (by !== 'configuration') {
       // A configured queue replaces one that an operator declared, but cannot change its storage on the same node.
       const takesOver = by === 'admin' && (!isLocal(code) || next?.options.storage === options.storage);
@@ -85,15 +87,15 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
     if (next !== undefined && isLocal(code)) {
       const known = plan.conflicts.length;
       const isRename = by === 'configuration' && !entry.orphaned && !moves.involve(entry.declaration, next);
-      addRedeclaration(plan, entry, next, { isRename, discard, command: 'reload' });
+      addRedeclaration(plan, entry, next, { isRename, discard, stored, command: 'reload' });
       if (isTakeover && plan.conflicts.length === known) plan.effects.push(...changesAtTakeover(entry, next));
     } else if (by === 'configuration' ? !entry.orphaned : next !== undefined) {
       const newCode = moves.destinationOf(entry.declaration);
-      if (entry.queue.depth > 0) plan.effects.push(hiding(entry, next, newCode));
+      if (stored > 0) plan.effects.push(hiding(entry, stored, next, newCode));
       else if (isTakeover) plan.effects.push(byNewHome(entry.declaration, 'is orphaned by'));
       if (next !== undefined) plan.effects.push(...lostGroups(entry, 'moves to another node'));
       else if (newCode !== undefined) plan.effects.push(...lostGroups(entry, `gets the code ${newCode}`));
-      else if (!entry.queue.durable && entry.queue.depth === 0)
+      else if (!entry.queue.durable && stored === 0)
         plan.effects.push(...lostGroups(entry, 'is removed, and would return'));
       plan.effects.push(...endedConsumers(entry));
     }
@@ -102,7 +104,7 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
     plan.replaced.includes(code) || (!queues.stored(code) && (terms.isRunning || options.storage === 'disk'));
   for (const entry of queues.allStored()) {
     const { code, by, options } = entry.declaration;
-    const target = byCode.get(options.deadLetter);
+    const target = byCode.get(deadLetterCodeOf(options));
     const isOrphaned = byCode.has(code) ? !isLocal(code) : by === 'configuration';
     if (isOrphaned && entry.queue.depth > 0 && target !== undefined && isLocal(target.code) && isNew(target))
       plan.conflicts.push(deadLetterConflict(entry, target));
@@ -114,7 +116,15 @@ export function planQueues(wanted: Wanted, queues: Queues, terms: Terms): QueueP
 export function planDeclaration(queues: Queues, next: QueueDeclaration, discard: boolean): QueuePlan {
   const plan: QueuePlan = { conflicts: [], effects: [], replaced: [] };
   const entry = queues.stored(next.code);
-  if (entry) addRedeclaration(plan, entry, next, { isRename: entry.served, discard, command: `declare ${next.code}` });
+  if (entry !== undefined) {
+    const terms = {
+      isRename: entry.served,
+      discard,
+      stored: queues.storedCount(entry),
+      command: `declare ${next.code}`,
+    };
+    addRedeclaration(plan, entry, next, terms);
+  }
   if (entry !== undefined && plan.replaced.length === 0) return plan;
   for (const other of queues.allStored()) {
     if (!other.served && other.queue.depth > 0 && other.declaration.options.deadLetter === next.code)
@@ -135,7 +145,7 @@ function deadLetterConflict(orphan: QueueEntry, { code, name }: QueueDeclaration
 const nameOf = ({ vhost, name }: QueueName) => `${quoted(name)} in the virtual host ${quoted(vhost)}`;
 const titleOf = ({ name, options }: Pick<ConfiguredQueue, 'name' | 'options'>) =>
   `the queue ${quoted(name)} ${options.storage === 'disk' ? 'on disk' : 'in memory'}`;
-const messagesOf = ({ queue }: QueueEntry) => counted(queue.depth, 'stored message');
+const messagesOf = (count: number) => counted(count, 'stored message');
 
 /** The display name and the AMQP name of a queue, where it has them. */
 const namesOf = ({ code, name, amqp }: QueueDeclaration) =>
@@ -209,7 +219,12 @@ function changesAtTakeover(entry: QueueEntry, next: QueueDeclaration): Effect[] 
   ];
 }
 
-function hiding(entry: QueueEntry, next: ConfiguredQueue | undefined, newCode: number | undefined): Effect {
+function hiding(
+  entry: QueueEntry,
+  count: number,
+  next: ConfiguredQueue | undefined,
+  newCode: number | undefined,
+): Effect {
   const { queue, declaration } = entry;
   const { code, name } = declaration;
   const cause =
@@ -223,8 +238,8 @@ function hiding(entry: QueueEntry, next: ConfiguredQueue | undefined, newCode: n
     .filter((limit) => queue.options[limit] > 0)
     .map((limit) => `${quoted(limit)} (${durationText(queue.options[limit])})`);
   const expiry = limits.length === 0 ? '' : `; meanwhile they still expire by ${listText(limits)}`;
-  const text = `queue ${labelOf(name, code)} ${cause}: clients cannot reach its ${messagesOf(entry)} ${end}${expiry}`;
-  return { kind: 'hidden', code, count: queue.depth, text };
+  const text = `queue ${labelOf(name, code)} ${cause}: clients cannot reach its ${messagesOf(count)} ${end}${expiry}`;
+  return { kind: 'hidden', code, count, text };
 }
 
 const groupsOf = ({ queue }: QueueEntry) => `the consumer groups ${listText([...queue.groups.keys()].map(quoted))}`;
@@ -248,6 +263,8 @@ interface Redeclaration {
   /** Whether another name is a new name of the same queue. */
   readonly isRename: boolean;
   readonly discard: boolean;
+  /** Number of messages in the queue and its automatic dead letter queue. */
+  readonly stored: number;
   readonly command: string;
 }
 
@@ -257,10 +274,13 @@ function addRedeclaration(plan: QueuePlan, entry: QueueEntry, next: QueueDeclara
   const { storage } = queue.options;
   const label = labelOf(next.name, code);
   const names = changedName(declaration, next);
-  if (names !== undefined && !terms.isRename && queue.depth > 0) {
-    const others = `give it another code, or delete them with "trunkline ${served ? 'purge' : 'delete'} ${code}"`;
+  const count = terms.stored;
+  if (names !== undefined && !terms.isRename && count > 0) {
+    const holders = [...(queue.depth > 0 ? [code] : []), ...(count > queue.depth ? [automaticCodeOf(code)] : [])];
+    const commands = served ? holders.map((each) => `"trunkline purge ${each}"`) : [`"trunkline delete ${code}"`];
+    const others = `give it another code, or delete them with ${listText(commands)}`;
     const rename = `to rename the queue, serve it as ${names[0]} first, and then change only this name`;
-    const message = `the queue ${names[1]} would receive the ${messagesOf(entry)} of the queue ${names[0]}, which has the code ${code}: ${others}; ${rename}`;
+    const message = `the queue ${names[1]} would receive the ${messagesOf(count)} of the queue ${names[0]}, which has the code ${code}: ${others}; ${rename}`;
     plan.conflicts.push({ kind: 'backlog', code, message });
     return;
   }
@@ -274,22 +294,21 @@ function addRedeclaration(plan: QueuePlan, entry: QueueEntry, next: QueueDeclara
     }
   }
   if (storage !== next.options.storage) {
-    if (!served && queue.depth === 0) {
+    if (!served && count === 0) {
       plan.effects.push(...lostGroups(entry, 'changes its storage, and starts'));
       return;
     }
     const remedy = `keep "storage": "${storage}", or remove the queue from the configuration, run "trunkline delete ${code}" and add it again`;
     const reason =
-      queue.depth === 0
+      count === 0
         ? ' while it is served: restart the dispatcher while the queue is empty'
         : `, because that would delete its messages: ${remedy}`;
     const message = `the storage of queue ${code} cannot be changed${reason}`;
     plan.conflicts.push({ kind: 'storage', code, message });
     return;
   }
-  const count = queue.depth;
   if (orphaned && count > 0)
-    plan.effects.push({ kind: 'restored', code, count, text: `queue ${label} serves its ${messagesOf(entry)} again` });
+    plan.effects.push({ kind: 'restored', code, count, text: `queue ${label} serves its ${messagesOf(count)} again` });
   const [oldAmqp, newAmqp] = [namesOf(declaration)[1], namesOf(next)[1]];
   const isAmqpRenamed = oldAmqp !== undefined && newAmqp !== undefined && oldAmqp !== newAmqp;
   if ((declaration.name !== next.name || isAmqpRenamed) && count + queue.groups.size > 0) {
@@ -301,7 +320,7 @@ function addRedeclaration(plan: QueuePlan, entry: QueueEntry, next: QueueDeclara
       kind: 'passed',
       code,
       count,
-      text: `queue ${change}, and keeps its ${messagesOf(entry)}${groups}`,
+      text: `queue ${change}, and keeps its ${messagesOf(count)}${groups}`,
     });
   }
   addDeletion(plan, entry, next, terms);
@@ -313,7 +332,7 @@ function addDeletion(plan: QueuePlan, { queue }: QueueEntry, next: QueueDeclarat
   const { code, name, options } = next;
   const { limits, count, isExact } = deletion;
   const subject = `${listText(limits.map(quoted))} of queue ${code}${name === String(code) ? '' : ` (${name})`}`;
-  const moved = limits.includes('messageTtl') && options.deadLetter !== 0;
+  const moved = limits.includes('messageTtl') && deadLetterCodeOf(options) !== 0;
   const others = count < queue.depth ? ` of ${exactText(queue.depth)}` : '';
   const loss = `${isExact ? '' : 'about '}${exactText(count)}${others} stored message${queue.depth === 1 ? '' : 's'}`;
   const rest = moved ? `${loss}, and move the expired ones to queue ${options.deadLetter}` : loss;

@@ -1,6 +1,7 @@
 // Warns of what refers to a queue by its code or name, and leads elsewhere after a change.
 
 import { counted } from '../../core/words.js';
+import { deadLetterCodeOf } from '../../options/dead-letter-codes.js';
 import type { QueueDeclaration } from '../../queues/declaration.js';
 import type { Queues } from '../../queues/index.js';
 import { type Effect, labelOf, quoted } from './effect.js';
@@ -33,7 +34,8 @@ export function referenceEffects(
       const rest = `the declared queue ${code} keeps its ${counted(queue.depth, 'stored message')}`;
       effects.push(warning(code, `the name ${quoted(name)} now means queue ${namesake.code}, but ${rest}`));
     }
-    const [before, after] = [queues.entry(options.deadLetter)?.declaration, byCode.get(options.deadLetter)];
+    const deadLetter = deadLetterCodeOf(options);
+    const [before, after] = [queues.entry(deadLetter)?.declaration, byCode.get(deadLetter)];
     if (before?.by === 'configuration' && after === undefined) effects.push(missingDeadLetterQueue(declaration));
     else if (after !== undefined && before?.name !== after.name) {
       const text = `queue ${labelOf(name, code)} sends its dead letters to ${labelOf(after.name, after.code)}`;
@@ -46,7 +48,7 @@ export function referenceEffects(
 /** Warns of a declaration that gives a second queue the same name. */
 export function sharedName({ code, name }: QueueDeclaration, queues: Queues): Effect[] {
   for (const { declaration: other } of queues.all()) {
-    if (other.name === name && other.code !== code && other.by !== 'amqp')
+    if (other.name === name && other.code !== code && other.by !== 'amqp' && other.by !== 'dispatcher')
       return [warning(code, `queue ${other.code} has the name ${quoted(name)} too, so clients must use the codes`)];
   }
   return [];
@@ -59,7 +61,7 @@ export function danglingReferences(code: number, queues: Queues): Effect[] {
   if (deleted === undefined) return effects;
   for (const { declaration } of queues.all())
     if (declaration.options.deadLetter === code) effects.push(missingDeadLetterQueue(declaration));
-  const dead = queues.stored(deleted.options.deadLetter);
+  const dead = queues.stored(deadLetterCodeOf(deleted.options));
   if (dead !== undefined && dead.queue.depth > 0) {
     const holder = `the dead letter queue ${labelOf(dead.declaration.name, dead.declaration.code)}`;
     const result = `those from queue ${labelOf(deleted.name, code)} can no longer be redriven`;

@@ -95,6 +95,25 @@ test("a redrive moves nothing into or out of another team's queue", async (t) =>
   assert.deepEqual([await peek(OWN), await peek(OTHER), await peek(OWN_DEAD), await peek(SHARED_DEAD)], [1, 0, 1, 1]);
 });
 
+test('the list covers the automatic dead letter queues of its own queues only', async (t) => {
+  const { daemon, publisher, peek, status } = await start(t);
+  await using worker = await connect(daemon.local.address, { ...quiet, token: 'root' });
+  const [own, other] = [10_000_000_000 + NEW, 10_000_000_300];
+  for (const code of [NEW, 300]) {
+    await worker.queues.declare(code);
+    const consumer = worker.consume(code, { group: 'g' }, () => Promise.reject(new PermanentError('broken')));
+    await publisher.publish(code, 'job');
+    const isKept = async () => (await worker.queues.list()).some(({ origin, messages }) => origin === code && messages);
+    await until(isKept, 'the job is kept');
+    await consumer.stop();
+  }
+  for (const name of ['peek', 'purge', 'redrive', 'deleteQueue'])
+    assert.equal(await status({ do: name, code: other }), 403);
+  assert.equal(await status({ do: 'peek', code: own }), 200);
+  assert.equal(await status({ do: 'redrive', code: NEW }), 200);
+  assert.deepEqual([await peek(NEW), await peek(own), await peek(other)], [1, 0, 1]);
+});
+
 test('the management API permits only reading and purging a listed queue', async (t) => {
   const { daemon } = await start(t);
   for (const name of ['own', 'other']) assert.ok((await daemon.manage('root', 'PUT', `queues/%2F/${name}`, {})).ok);

@@ -147,12 +147,6 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
   ['the default size of params', (file) => delete file.defaults, ['large-params'], 'limits.maxParams'],
   ['no limit of attempts', (file) => (file.services[1].maxDeliveries = 0), ['endless-retries'], '"maxDeliveries"'],
   [
-    'no dead letter queue',
-    (file) => file.services.pop() && delete file.services[1].deadLetter,
-    ['dropped-jobs'],
-    '"deadLetter"',
-  ],
-  [
     "another team's dead letters",
     (file) => (file.access.roles.operator.adminQueues = [3]),
     ['shared-dead-letters'],

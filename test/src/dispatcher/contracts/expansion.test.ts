@@ -89,7 +89,6 @@ test('an entry cannot change a definition', () => {
     ['stock', { keep: 'last' }, /the kind "table" keeps "lastPerKey"; remove "keep", or set only its size/],
     ['trades', { keep: 'none' }, /the kind "events" keeps "ring"/],
     ['price', { keep: { ring: 5 } }, /the kind "value" keeps "last"; remove "keep"$/],
-    ['ship', { maxDeliveries: 3 }, /maxDeliveries: a job would be deleted after its last attempt; add "deadLetter"/],
     ['ship', { linger: '1s' }, /^\$\.services\[0\]\.linger: this option applies only to live services/],
     ['stock', { source: polled }, /defines a table, so its source needs "key"/],
     ['price', { source: { ...polled, each: '/*', key: '/id' } }, /defines a single value; remove "key"/],
