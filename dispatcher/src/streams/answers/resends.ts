@@ -19,8 +19,8 @@ export interface Resendable {
   readonly id: number | Uint8Array;
   /** Whether it needs only the last response. */
   readonly isCaller: boolean;
-  /** The ID of the session that carried it to its run, or that has last been sent its kept outcome. */
-  session: number;
+  /** The ID of the session that carries it. */
+  readonly session: number;
 }
 
 export const idOf = ({ id }: Resendable): number | string => (typeof id === 'number' ? id : paramsKey(id));
@@ -94,11 +94,9 @@ export class Resends {
   complete(stream: Stream, ending: Ending): void {
     const { service, code, params } = stream;
     if (isSuccess(ending) && (ending.hidden || !this.hasLastResponseOf(stream))) return;
-    const result = isSuccess(ending) ? new Uint8Array(this.result!) : undefined;
-    const outcome = { code, params, result, ending, uses: 0 };
-    const { recentOutcomes } = service.owner;
-    for (const request of this.byName?.values() ?? [this.first])
-      if (request.isCaller) recentOutcomes.add(request, outcome);
+    const callers = [...(this.byName?.values() ?? [this.first])].filter(({ isCaller }) => isCaller);
+    const result = isSuccess(ending) ? this.result : undefined;
+    service.owner.recentOutcomes.add(callers, { code, params, result, ending });
   }
 
   /** A loss or a new run of the handler after the last response leaves the result unknown. */
