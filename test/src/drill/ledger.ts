@@ -47,6 +47,8 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   | ({ readonly type: 'received' } & Stamp)
   | { readonly type: 'closed' | 'began' | 'processed' | 'unsubscribed' | 'started' | 'exited' | 'filled' }
   | { readonly type: 'gap'; readonly reason: string }
+  // A reader does not ask for its next message for this long.
+  | { readonly type: 'busy'; readonly ms: number }
   // A post has been accepted, or has failed and may be delivered nevertheless.
   | { readonly type: 'posted' | 'unconfirmed'; readonly n: number }
   // A machine gets the signal to stop, or has completed its start.

@@ -135,6 +135,14 @@ test('a slow reader may be late only by its own bound', () => {
   assert.equal(kinds(review, ...slow(8000)), 'outdated');
 });
 
+test('a busy reader is excused only until it asks for its next message', () => {
+  const busy = (ms: number): Step[] => [...frozenView, [1, 'busy', { ms }]];
+  assert.equal(kinds(review, ...busy(15_000)), '');
+  assert.equal(kinds(review, ...busy(14_000)), 'outdated');
+  assert.equal(kinds(unserved, ...busy(14_000)), '');
+  assert.equal(kinds(unserved, ...busy(13_000)), 'unserved');
+});
+
 test('numbers that continue across a restart need a gap, and not only a status', () => {
   const restart: Step[] = [
     [0, 'opened', { spansRuns: true }],

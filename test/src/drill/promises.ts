@@ -151,10 +151,10 @@ function* reordered(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violati
 function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
   const { isPushed } = reader;
   const freshMs = (reader.freshMs ?? Infinity) + (reader.lateMs ?? 0);
-  let [time, n, liveSince] = [isPushed ? Infinity : reader.at, 0, Infinity];
+  let [time, n, liveSince, busyUntil] = [isPushed ? Infinity : reader.at, 0, Infinity, 0];
   const end = ledger.all('exited').find(({ process }) => process === reader.process)?.at ?? ledger.now;
   for (const entry of [...ledger.history(reader), { type: 'closed', at: end } as const]) {
-    const overdue = Math.max(time + freshMs, liveSince);
+    const overdue = Math.max(time + freshMs, liveSince, busyUntil);
     if (entry.at - overdue > SLACK_MS && ledger.elapsed(overdue, entry.at) > SLACK_MS) {
       const detail = `was live with data ${seconds(entry.at - time)} s old`;
       yield { ...violation('outdated', reader, detail, overdue), since: time, until: entry.at };
@@ -163,6 +163,7 @@ function* outdated(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violatio
     if (entry.type === 'closed') return;
     if (entry.type === 'received') [time, n] = [isPushed ? Infinity : entry.time, entry.n];
     if (entry.type === 'posted' && entry.n > n) time = Math.min(time, entry.at);
+    if (entry.type === 'busy') busyUntil = entry.at + entry.ms;
     if (entry.type === 'gap' && isPushed) time = Infinity;
     if (entry.type === 'status') liveSince = entry.state === 'live' ? Math.min(liveSince, entry.at) : Infinity;
   }
@@ -416,9 +417,11 @@ export function* unserved(ledger: Ledger): Iterable<Violation> {
   for (const reader of ledger.all('opened')) {
     if (ledger.history(reader).at(-1)!.type === 'closed' || !isOld(reader.at)) continue;
     const { state = 'pending', reason = '' } = ledger.last('status', reader) ?? {};
+    const newest = ledger.last('received', reader)?.time ?? 0;
+    const last = ledger.history(reader).findLast(({ type }) => type === 'busy' || type === 'received');
+    const busyMs = last?.type === 'busy' ? last.ms : 0;
     if (state !== 'live') yield report(reader, `is ${state}: ${reason}`);
-    else if (isOld((ledger.last('received', reader)?.time ?? 0) + (reader.lateMs ?? 0)))
-      yield report(reader, 'receives nothing new');
+    else if (isOld(newest + (reader.lateMs ?? 0) + busyMs)) yield report(reader, 'receives nothing new');
   }
   for (const operation of ledger.all('began')) {
     const end = ledger.last('ended', operation);

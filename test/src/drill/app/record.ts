@@ -88,6 +88,7 @@ export function reader(workload: string, name: string, rules: ReaderRules, signa
   return {
     received: ({ series, n, time }: Stamp) => write({ type: 'received', ...subject, series, n, time }),
     status: (state: string, reason = '') => write({ type: 'status', ...subject, state, reason }),
+    busy: (ms: number) => write({ type: 'busy', ...subject, ms }),
     posted: (n: number) => write({ type: 'posted', ...subject, n }),
     unconfirmed: (n: number) => write({ type: 'unconfirmed', ...subject, n }),
     gap: ({ reason }: { reason: string }) => write({ type: 'gap', ...subject, reason }),

@@ -39,7 +39,9 @@ async function readSlowly(user: User, kind: 'value' | 'events', rules: ReaderRul
   let count = 0;
   for await (const message of subscription) {
     view.received(message.json() as Stamp);
-    await sleep(work(++count));
+    const ms = work(++count);
+    if (kind === 'events' && ms > 0) view.busy(ms);
+    await sleep(ms);
   }
 }
 
@@ -126,7 +128,7 @@ export const kinds: Workload = {
     const slowValue = { freshMs: DETECTION_MS, isValue: true, lateMs: LATE_MS + WORK_MS };
     void readSlowly(user, 'value', slowValue, () => WORK_MS);
     const pauses = (count: number) => (count % PAUSE.everyMessages === 0 ? PAUSE.ms : 0);
-    void readSlowly(user, 'events', { ...EVENTS, lateMs: PAUSE.ms }, pauses);
+    void readSlowly(user, 'events', EVENTS, pauses);
     readRowsSlowly(user);
   },
 };
