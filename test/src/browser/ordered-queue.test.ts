@@ -12,8 +12,8 @@ test('the console and the metrics show the held messages of a queue', requires('
   const { address, dispatcher } = await InProcessDaemon.start(t, [queue], { http: '127.0.0.1:0', drain: '10ms' });
   await using publisher = await connect(address, quiet);
   const key = '<img src=x onerror="faults.push(1)">';
-  await publisher.publishMany(1, [{ key, delayMs: 3_600_000 }, { key }, { key }]);
-  (await connectClient(t, address)).consume(1, { group: 'g' }, () => {});
+  await publisher.publishMany(1, [{ key }, { key }, { key }]);
+  (await connectClient(t, address)).consume(1, { group: 'g' }, (job) => job.nack({ delayMs: 3_600_000 }));
   const page = await ConsolePage.open(await Browser.start(t), dispatcher.httpAddress!, '#/queue?code=1');
   await page.shows(/600 jobs per 1\smin[\s\S]*key "<img src=x .*" blocked by message 1 for/);
   assert.equal(await page.run('document.querySelector("[data-title=held]").textContent'), '2');

@@ -37,9 +37,14 @@ test('a group reads nothing further while it holds 1,000,000 messages, and conti
 });
 
 test('a group reads nothing further while 100,000 keys have an unfinished message, and continues with one fewer', async () => {
-  const { worker, publish, publishAll, problems, system, admin } = await startLarge();
-  const { started } = await worker();
-  await publishAll(99_999, (index) => `t${index}x1`, { delayMs: 3_600_000 });
+  const { publish, publishAll, problems, system, admin } = await startLarge();
+  const names: string[] = [];
+  const started = () => names.splice(0).join(' ');
+  system.client().consume(QUEUE, { group: 'g', ack: 'manual' }, (job) => {
+    if (job.key.startsWith('t')) void job.nack({ delayMs: 3_600_000 });
+    else names.push(job.text());
+  });
+  await publishAll(99_999, (index) => `t${index}x1`);
   await publish('a1 b1');
   await system.advance(1000);
   assert.equal(started(), 'a1');
@@ -47,4 +52,26 @@ test('a group reads nothing further while 100,000 keys have an unfinished messag
   await settled(system, admin.queues.remove(QUEUE, 1));
   await system.advance(1000);
   assert.equal(started(), 'b1');
+});
+
+test('a group whose consumers are busy reads ahead only while that is no problem', async () => {
+  const { worker, publishAll, problems, system } = await startLarge();
+  await worker({ window: 1 });
+  await publishAll(100_000, (index) => `t${index}x1`);
+  await system.advance(10_000);
+  const { next } = system.server.owner.queues.find(QUEUE)!.groups.get('g')!;
+  assert.ok(next > 75_000 && next < 76_000, `${next}`);
+  assert.equal(await problems(), '');
+});
+
+test('scheduled jobs count toward no limit of keys, and all run when they are due together', async () => {
+  const { publish, publishAll, problems, system } = await startLarge();
+  let done = 0;
+  system.client().consume(QUEUE, { group: 'g' }, () => void done++);
+  await publishAll(110_000, (index) => `t${index}x1`, { delayMs: 60_000 });
+  await publish('a1');
+  await system.advance(1000);
+  assert.deepEqual([done, await problems()], [1, '']);
+  await system.advance(90_000);
+  assert.equal(done, 110_001);
 });

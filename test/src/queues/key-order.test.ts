@@ -70,23 +70,15 @@ test('a failing job blocks only its key, until it is a dead letter, and a redriv
   assert.equal(one.started(), 'a3 a1');
 });
 
-test('a scheduled or postponed job keeps its place', async () => {
+test('a postponed job keeps its place', async () => {
   const { publish, worker, system } = await startTenants(ORDERED);
-  await publish('a1', { delayMs: 5000 });
-  await publish('a2 b1');
-  await publish('b2', { delayMs: 8000 });
-  await publish('b3');
+  await publish('a1 a2');
   const { started, ack, nack } = await worker();
-  await nack('b1', 1000);
+  await nack('a1', 1000);
   await system.advance(1100);
-  await ack('b1');
-  assert.equal(started(), 'b1 b1');
-  await system.advance(4000);
+  assert.equal(started(), 'a1 a1');
   await ack('a1');
-  assert.equal(started(), 'a1 a2');
-  await system.advance(3000);
-  await ack('b2');
-  assert.equal(started(), 'b2 b3');
+  assert.equal(started(), 'a2');
 });
 
 test('a job starts only when the acknowledgement of its predecessor is stored', async () => {
@@ -254,11 +246,11 @@ test('a group that has used up the memory for keys reports that, and continues w
   assert.deepEqual([kind, /group g has used 87% of .*memory\.limit/.test(text)], ['full', true]);
 });
 
-test('jobs behind a scheduled one do not make the group stuck', async () => {
+test('jobs behind a postponed one do not make the group stuck', async () => {
   const { publish, worker, system, ask } = await startTenants(ORDERED);
-  await publish('a1', { delayMs: 3_600_000 });
-  await publish('a2');
-  await worker();
+  await publish('a1 a2');
+  await publish('b1', { delayMs: 3_600_000 });
+  await (await worker()).nack('a1', 3_600_000);
   for (let minute = 0; minute < 12; minute++) {
     assert.deepEqual((await ask<Overview>({ show: 'overview' })).items, []);
     await system.advance(60_000);

@@ -104,7 +104,7 @@ export class BacklogWatch {
     const { group, queue } = this;
     if (sequence <= queue.floor || queue.removed.has(sequence) || group?.isDone(sequence)) return false;
     const state = group?.states.stateOf(sequence);
-    return state !== State.DELAYED && state !== State.HELD;
+    return state !== State.DELAYED && state !== State.SCHEDULED && state !== State.HELD;
   }
 
   private firstUnread(from = 0): number {

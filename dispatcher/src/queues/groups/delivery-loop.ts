@@ -7,10 +7,9 @@ import { DueCheck } from './due-check.js';
 import type { Group } from './group.js';
 import { GroupReader } from './group-reader.js';
 import { expiresUnread, HeadExpiry } from './head-expiry.js';
-import type { KeyOrder } from './key-order.js';
+import { KeyScanner } from './key-scanner.js';
 import type { Member } from './member.js';
 import { MemberChoice } from './member-choice.js';
-import { State } from './message-page.js';
 import type { ReadyRun } from './message-states.js';
 import { OversizedMessages } from './oversized-messages.js';
 import { Rebalancer } from './rebalancer.js';
@@ -44,6 +43,7 @@ export class DeliveryLoop {
   private readonly choice: MemberChoice;
   private readonly check: DueCheck;
   private headExpiry: HeadExpiry | undefined = undefined;
+  private lazyScanner: KeyScanner | undefined = undefined;
   private oversized: OversizedMessages | undefined = undefined;
   private rebalancer: Rebalancer | undefined = undefined;
   private rate: DeliveryRate | undefined = undefined;
@@ -57,6 +57,11 @@ export class DeliveryLoop {
     this.skips = new TurnBudget(group.queue, MAX_SKIPPED, () => this.run());
     this.choice = new MemberChoice(group);
     this.check = new DueCheck(group);
+  }
+
+  private get scanner(): KeyScanner {
+    this.lazyScanner ??= new KeyScanner(this.group, this.reader, this.check, this);
+    return this.lazyScanner;
   }
 
   get tooLargeSince(): number | undefined {
@@ -102,7 +107,7 @@ export class DeliveryLoop {
     this.hasSkipped = false;
     this.reader.beginRound();
     this.group.keyOrder?.release();
-    while (this.step()) if (this.hasSkipped && this.skips.isUsedUp) break;
+    while (this.step() || this.scan()) if (this.hasSkipped && this.skips.isUsedUp) break;
     this.group.keyOrder?.watch();
     this.running = false;
     if (!this.hasYielded && !this.reader.isWaiting) this.expiredAtRest = this.group.expired;
@@ -113,7 +118,13 @@ export class DeliveryLoop {
     this.rebalancer.watch();
   }
 
-  private countSkip(): void {
+  private scan(): boolean {
+    const { keyOrder } = this.group;
+    return keyOrder !== undefined && !this.closed && this.scanner.step(keyOrder);
+  }
+
+  /** Counts a message that was handled without a delivery toward the time slice. */
+  countSkip(): void {
     this.hasSkipped = true;
     this.skips.spend();
   }
@@ -129,7 +140,7 @@ export class DeliveryLoop {
       return true;
     }
     const unlisted = group.keyOrder?.firstUnlisted();
-    if (unlisted !== undefined) return this.list(group.keyOrder!, unlisted);
+    if (unlisted !== undefined) return this.scanner.relist(group.keyOrder!, unlisted);
     const member = take?.member ?? (group.paused ? undefined : this.choice.next());
     if (member === undefined || !this.updateAllowance()) return expiresUnread(group) && this.expireHead();
     if (group.queue.holdsDeliveries()) return false;
@@ -138,14 +149,21 @@ export class DeliveryLoop {
     if (member.turns > 0 && take === undefined) return this.deliverInTurn(member);
     if (selection === undefined && group.states.readyCount === 0) return this.deliverNew(member);
     const max = take === undefined ? Math.min(this.allowance, this.choice.redeliveryShare(member)) : 1;
-    const run = (selection ?? group.states).firstReady(max);
+    const run = this.nextReady(member, max);
     if (run !== undefined) {
-      if (run.count === 0 || take !== undefined) return this.redeliver(member, run);
-      if (this.choice.isSecondBest) return this.deliverAroundRetry(member, run);
-      return this.redeliver(member, (group.keyOrder && member.retryRotation.next()) ?? run);
+      const isBypassing = run.count > 0 && take === undefined && this.choice.isSecondBest;
+      return isBypassing ? this.deliverAroundRetry(member, run) : this.redeliver(member, run);
     }
     // If no message matches this consumer's own filter, the next iteration chooses another consumer.
     return selection?.isExhausted === true || this.deliverNew(member);
+  }
+
+  /** Returns the oldest ready messages that the consumer may receive, or in an ordered queue those whose turn it is. */
+  private nextReady({ selection }: Member, max: number): ReadyRun | undefined {
+    const { states, keyOrder } = this.group;
+    if (selection === undefined) return keyOrder?.turns.next(max, undefined) ?? states.firstReady(max);
+    const oldest = selection.firstReady(max);
+    return oldest && (keyOrder?.turns.next(max, selection) ?? oldest);
   }
 
   /** Returns whether the queue's `rate` allows a delivery now. */
@@ -155,18 +173,6 @@ export class DeliveryLoop {
     if (rate !== undefined) this.rate ??= new DeliveryRate(queue, () => this.run());
     this.allowance = rate === undefined ? Number.POSITIVE_INFINITY : this.rate!.allowance(rate);
     return this.allowance > 0;
-  }
-
-  /** Lists a message that the group has read without `KeyOrder`, for example before a restart. */
-  private list(keyOrder: KeyOrder, sequence: number): boolean {
-    const { states } = this.group;
-    const chunk = this.reader.chunkAt(sequence);
-    if (chunk === undefined) return false;
-    this.countSkip();
-    const state = states.stateOf(sequence);
-    const mustHold = keyOrder.mustHold(chunk.bytes, chunk.offsetOf(sequence), sequence);
-    if (mustHold && (state === State.READY || state === State.DELAYED)) states.hold(sequence);
-    return true;
   }
 
   /** Gives a place that a failing retry has freed to a message that has never failed, if one waits. */
@@ -239,12 +245,7 @@ export class DeliveryLoop {
       return false;
     }
     if (!this.canRead || keyOrder?.willFill(member)) return false;
-    const present = queue.firstFrom(next);
-    if (present > next) {
-      group.advanceTo(present);
-      group.settle(next, present - 1);
-      return true;
-    }
+    if (group.passRemoved()) return true;
     const chunk = this.reader.chunkAt(next);
     if (chunk === undefined) return false;
     const { bytes } = chunk;
@@ -260,10 +261,13 @@ export class DeliveryLoop {
     let skip = false;
     let excluded = false;
     let held = false;
+    let due: number | undefined;
     while (sequence <= bound) {
       if (keyOrder !== undefined) {
         if (keyOrder.limit !== undefined && sequence > next) break;
-        held = group.wants(bytes, at, sequence) && keyOrder.mustHold(bytes, at, sequence);
+        due = keyOrder.dueBefore(bytes, at);
+        if (due !== undefined) break;
+        held = group.wants(bytes, at, sequence) && keyOrder.mustWait(bytes, at, sequence);
         if (held) break;
       }
       const length = readU32(bytes, at);
@@ -276,12 +280,12 @@ export class DeliveryLoop {
     }
     this.reader.advance(chunk, sequence, at);
     if (sequence > next) this.deliver(member, chunk, start, at, next, sequence - 1, 0, redelivered);
+    if (due !== undefined) return sequence > next || this.scanner.join(keyOrder!, due, next);
     if (held) this.hold(chunk, at, sequence);
     else if (skip) this.skip(chunk, at, sequence);
     else if (excluded) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
-      group.states.leaveReady(sequence, !redelivered);
-      group.changed(false);
+      group.leaveReady(sequence);
       this.exclude(member, sequence);
     } else if (sequence === next) {
       this.reader.advance(chunk, sequence + 1, at + readU32(bytes, at));
@@ -297,13 +301,11 @@ export class DeliveryLoop {
     selection?.exclude(sequence);
   }
 
-  /** Advances past a message that must wait for an earlier one with its key. */
+  /** Advances past a message that must wait for its due time or for an earlier one with its key. */
   private hold(chunk: CachedChunk, at: number, sequence: number): void {
-    const { group } = this;
     this.countSkip();
     this.reader.advance(chunk, sequence + 1, at + readU32(chunk.bytes, at));
-    group.states.hold(sequence, sequence > group.storage.maybeDelivered);
-    group.changed(false);
+    this.group.keyOrder?.withhold(chunk.bytes, at, sequence);
   }
 
   /** Advances past a message that is delayed, expired or filtered out. */
@@ -437,6 +439,7 @@ export class DeliveryLoop {
     this.group.queue.timers.stop(this.later);
     this.skips.close();
     this.headExpiry?.close();
+    this.lazyScanner?.close();
     for (const { done } of this.takes.splice(0)) done(false);
   }
 }

@@ -2,6 +2,8 @@ import type { CachedChunk } from '../storage/cached-chunk.js';
 import { ReadWindow } from '../storage/read-window.js';
 import { ChunkLoader, type LoadHandlers } from './chunk-loader.js';
 import type { Group } from './group.js';
+import type { KeyOrder } from './key-order.js';
+import { State } from './message-page.js';
 import { MAX_UPCOMING, ScatteredReader } from './scattered-reader.js';
 
 /**
@@ -170,7 +172,7 @@ export class GroupReader extends ReadWindow {
   private fetchReturned(sequence: number): void {
     this.returned ??= new ScatteredReader(this.group);
     const { returned } = this;
-    this.loader.load(() => returned.read(sequence, this.upcoming(sequence)), {
+    this.loader.load(() => returned.read(sequence, this.upcoming(sequence, returned)), {
       loaded: (read) => {
         returned.keep(read);
         this.skipMissing(sequence, read.chunks[0]);
@@ -179,17 +181,39 @@ export class GroupReader extends ReadWindow {
     });
   }
 
-  /** Returns the ready messages from `sequence` on, and the delayed and held ones that will soon be delivered among them. */
-  private upcoming(sequence: number): number[] {
+  /** Returns the messages that will be needed after `sequence`, the most urgent first. */
+  private upcoming(sequence: number, returned: ScatteredReader): number[] {
+    const { keyOrder } = this.group;
+    const isByKey = keyOrder !== undefined && !keyOrder.isRelisting;
+    const upcoming = isByKey ? this.upcomingByKey(sequence, keyOrder, returned) : this.upcomingInSequence(sequence);
+    return upcoming.filter((each) => this.find(each) === undefined);
+  }
+
+  /** Returns the ready messages from `sequence` on, and the delayed ones that will soon be delivered among them. */
+  private upcomingInSequence(sequence: number): number[] {
     const { states } = this.group;
     const ready: number[] = [];
     for (const each of states.ready(sequence)) if (ready.push(each) === MAX_UPCOMING) break;
     const end = ready.length < MAX_UPCOMING ? Number.POSITIVE_INFINITY : ready.at(-1)!;
     const due = states.dueBy(this.queue.time() + DUE_AHEAD, MAX_UPCOMING).filter((each) => each < end);
-    // Held messages become ready one at a time, and each would otherwise need a read of its own.
-    const held: number[] = [];
-    for (const each of states.held(sequence)) if (ready.length + held.push(each) >= MAX_UPCOMING) break;
-    return [...ready, ...due, ...held].filter((each) => this.find(each) === undefined);
+    return [...ready, ...due];
+  }
+
+  /**
+   * Returns the messages of the next turns, their successors, and those that are about to be due. Held messages in
+   * sequence order would mostly belong to one key, which can use one per commit.
+   */
+  private upcomingByKey(sequence: number, order: KeyOrder, returned: ScatteredReader): number[] {
+    const { states } = this.group;
+    const soon = this.queue.time() + DUE_AHEAD;
+    const { capacity } = returned;
+    const scheduled = order.schedule.upcoming(soon, capacity);
+    if (states.stateOf(sequence) === State.SCHEDULED) return scheduled;
+    const ready = order.turns.upcoming(capacity);
+    const isInMemory = (each: number) => returned.has(each) || this.find(each) !== undefined;
+    const held = order.toPrefetch([sequence, ...ready], capacity - ready.length, isInMemory);
+    const rest = [...states.dueBy(soon, capacity), ...scheduled];
+    return [...ready, ...held, ...rest].slice(0, capacity);
   }
 
   /** Skips the messages between a requested one and the chunk that the store has returned for it. */

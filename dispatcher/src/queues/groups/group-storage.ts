@@ -111,7 +111,7 @@ export class GroupStorage {
     this.activities.push(active);
     const { position } = states;
     const filter = group.filter?.text ?? '';
-    const pages = states.takeChanges();
+    const pages = states.takeChanges(active && group.keyOrder !== undefined);
     const interrupted = group.interruptions?.unfinished();
     const begun = this.begun();
     return {

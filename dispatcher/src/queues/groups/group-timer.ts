@@ -7,9 +7,10 @@ import { StallGrace } from './stall-grace.js';
 const MAX_DUE_AT_ONCE = 4096;
 
 /** Returns the due time of a group's next delayed message on the monotonic clock. */
-export function nextDueOf({ states, queue }: Group): number {
-  const { earliestDue } = states;
-  return earliestDue === undefined ? Number.POSITIVE_INFINITY : queue.clock.now() + earliestDue - queue.time();
+export function nextDueOf({ states, queue, keyOrder }: Group): number {
+  if (states.delayedCount === 0) return Number.POSITIVE_INFINITY;
+  const due = Math.min(states.earliestDue ?? Infinity, keyOrder?.schedule.nextCheck ?? Infinity);
+  return queue.clock.now() + due - queue.time();
 }
 
 /** The one timer for a group's acknowledgement timeouts and delays. */

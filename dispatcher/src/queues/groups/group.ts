@@ -70,8 +70,13 @@ export class Group implements TimerOwner {
     this.isPaused = paused;
     this.wasConsumed = hadConsumer;
     this.storage = new GroupStorage(this, reserved);
-    if (queue.options.order === 'key') this.keys = new KeyOrder(this);
+    if (queue.options.order === 'key') this.keys = this.createKeyOrder();
     this.arm();
+  }
+
+  private createKeyOrder(): KeyOrder {
+    this.reportReturns();
+    return new KeyOrder(this);
   }
 
   private get deliveryLoop(): DeliveryLoop {
@@ -104,9 +109,11 @@ export class Group implements TimerOwner {
     return this.keys;
   }
 
-  /** The limit of an ordered queue that keeps the group from reading its unread messages, if any. */
+  /** The limit of an ordered queue that keeps the group from reading its unread or due messages, if any. */
   get keyLimit(): KeyLimit | undefined {
-    return this.next <= this.queue.last ? this.keys?.limit : undefined;
+    const { keys } = this;
+    if (keys === undefined) return undefined;
+    return this.next <= this.queue.last || keys.schedule.isBehind ? keys.limit : undefined;
   }
 
   /** Sequence number of the last message that the group has read or may read now. */
@@ -272,6 +279,23 @@ export class Group implements TimerOwner {
     this.nextUnread = sequence;
   }
 
+  /** Moves the read position past the removed messages at it. Returns false if there are none. */
+  passRemoved(): boolean {
+    const { next } = this;
+    const present = this.queue.firstFrom(next);
+    if (present === next) return false;
+    this.advanceTo(present);
+    this.settle(next, present - 1);
+    return true;
+  }
+
+  /** Keeps a message that has just been read ready for a later delivery. */
+  leaveReady(sequence: number): void {
+    this.states.leaveReady(sequence, sequence > this.storage.maybeDelivered);
+    this.keys?.turns.add(sequence, sequence);
+    this.changed(false);
+  }
+
   /** Replaces the group's delivery options and resumes delivery. Omitted options get their defaults. */
   setRules(rules: Partial<GroupRules>): void {
     this.currentRules = isComplete(rules) ? rules : { ...groupDefaults, ...rules };
@@ -289,7 +313,7 @@ export class Group implements TimerOwner {
     if (order !== previous.order) {
       this.keys?.releaseAll();
       this.keys?.close();
-      this.keys = order === 'key' ? new KeyOrder(this) : undefined;
+      this.keys = order === 'key' ? this.createKeyOrder() : undefined;
     }
     // The prefetched messages were delivered without the new rule.
     if ((order && !previous.order) || (rate && !previous.rate))
@@ -318,9 +342,10 @@ export class Group implements TimerOwner {
     return member;
   }
 
-  /** Makes the group call `Member.returned`, which only consumers that skip ready messages need. */
+  /** Makes the group report the messages that become ready, which only `KeyTurns` and consumers that skip some need. */
   reportReturns(): void {
     this.states.onReturned ??= (first, last) => {
+      this.keys?.turns.add(first, last);
       for (const member of this.members) member.returned(first, last);
     };
   }

@@ -5,7 +5,9 @@
 //    for ready messages.
 // 2. When a head is finished, the key waits for the commit. A crash would otherwise run the head after its successor.
 // 3. If the head was deleted and not acknowledged, the key also waits until no consumer holds it.
-// 4. The next message becomes the head, and is ready.
+// 4. The next message becomes the head, and is ready. It takes its turn after the heads of other keys (`KeyTurns`).
+//
+// A message that was published with a delay is listed when it is due (`KeySchedule`).
 //
 // The lists are not stored. After a restart or reload, the group lists its unfinished messages before it delivers any.
 
@@ -13,8 +15,10 @@ import { Fifo } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { exactText } from '../../core/words.js';
 import { Ranges } from '../ranges.js';
-import { keyOfMessage } from '../storage/stored-message.js';
+import { joinTimeOf, keyOfMessage, storedAt } from '../storage/stored-message.js';
 import type { Group } from './group.js';
+import { KeySchedule } from './key-schedule.js';
+import { KeyTurns } from './key-turns.js';
 import type { Member } from './member.js';
 import { State } from './message-page.js';
 import { TurnoverMap } from './turnover-map.js';
@@ -22,6 +26,8 @@ import { TurnoverMap } from './turnover-map.js';
 /** A group reads no further message while it holds this many, or while this many keys have an unfinished message. */
 const MAX_HELD = 1_000_000;
 const MAX_KEYS = 100_000;
+/** A group reads ahead of its consumers up to this fraction of each limit, which operators do not see as a problem. */
+const AHEAD_FILL = 0.75;
 /** Fraction of the memory limit that the lists of all groups may use. */
 const MEMORY_SHARE = 1 / 8;
 /** Size that the lists of a group may always reach, so that other groups cannot stop it, in bytes. */
@@ -68,6 +74,8 @@ interface KeyMessages {
 }
 
 export class KeyOrder {
+  readonly turns: KeyTurns;
+  readonly schedule: KeySchedule;
   private readonly keys = new TurnoverMap<string, KeyMessages>();
   /** The keys whose head is unfinished, by its sequence number. */
   private readonly heads = new TurnoverMap<number, KeyMessages>();
@@ -76,6 +84,9 @@ export class KeyOrder {
   /** The keys whose head has been acknowledged, or has finished otherwise, and whose commit has ended. */
   private acknowledged: KeyMessages[] = [];
   private withdrawn: KeyMessages[] = [];
+  /** The scheduled messages whose place is not stored yet, and those whose commit has ended since the last round. */
+  private readonly unplaced = new Set<number>();
+  private placed: number[] = [];
   /** Number of entries in all lists, and an upper bound on the deleted messages among them. */
   private entries = 0;
   private deleted = 0;
@@ -88,7 +99,10 @@ export class KeyOrder {
   private listedUpTo = 0;
   private warnedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(private readonly group: Group) {}
+  constructor(private readonly group: Group) {
+    this.turns = new KeyTurns(group.states);
+    this.schedule = new KeySchedule(group);
+  }
 
   get limit(): KeyLimit | undefined {
     const { states, isNamed, queue } = this.group;
@@ -97,6 +111,16 @@ export class KeyOrder {
     if (this.keys.size >= MAX_KEYS) return 'keys';
     const { memory } = queue.host;
     return this.bytes >= MIN_BYTES && memory.held.bytes >= memory.share(MEMORY_SHARE) ? 'memory' : undefined;
+  }
+
+  /** Whether the group may list messages that no consumer is waiting for. */
+  get hasRoomAhead(): boolean {
+    const { states, queue } = this.group;
+    const { memory } = queue.host;
+    if (states.heldCount >= AHEAD_FILL * MAX_HELD) return false;
+    // A ready message without a key takes a turn like a key.
+    if (Math.max(this.keys.size, states.readyCount) >= AHEAD_FILL * MAX_KEYS) return false;
+    return this.bytes < MIN_BYTES / 2 || memory.held.bytes < AHEAD_FILL * memory.share(MEMORY_SHARE);
   }
 
   /** The limit to which a named group is closest, and the used fraction of it. */
@@ -122,10 +146,7 @@ export class KeyOrder {
     return undefined;
   }
 
-  /**
-   * Whether the next commit releases enough messages for a consumer. Reading on would then hold the whole backlog and
-   * read it a second time, which took 22 instead of 12 µs per job with 1,000 keys.
-   */
+  /** Whether the next commit releases enough messages for a consumer, so that only `KeyScanner` needs to read on. */
   willFill({ selection, room }: Member): boolean {
     return selection === undefined && this.releasing >= Math.max(room, MIN_RELEASING);
   }
@@ -135,21 +156,142 @@ export class KeyOrder {
     const { states, next } = this.group;
     if (this.listedUpTo >= next - 1) return undefined;
     const sequence = states.firstUnfinished(this.listedUpTo + 1, next - 1);
-    if (sequence === undefined) this.listedUpTo = next - 1;
-    return sequence;
+    if (sequence !== undefined) return sequence;
+    this.listedUpTo = next - 1;
+    this.restorePlaces(Number.POSITIVE_INFINITY);
+    return undefined;
+  }
+
+  /** Whether `firstUnlisted` may find a message. */
+  get isRelisting(): boolean {
+    return this.listedUpTo < this.group.next - 1;
+  }
+
+  /** Returns a scheduled message that must join its key before the one at offset `at` is listed. */
+  dueBefore(bytes: Uint8Array, at: number): number | undefined {
+    return this.group.states.scheduledCount === 0 ? undefined : this.schedule.dueBy(storedAt(bytes, at));
+  }
+
+  /** Lists an unread message, unless it is scheduled. If the result is true, call `withhold` after passing the message. */
+  mustWait(bytes: Uint8Array, at: number, sequence: number): boolean {
+    return joinTimeOf(bytes, at) > 0 || this.mustHold(bytes, at, sequence);
+  }
+
+  withhold(bytes: Uint8Array, at: number, sequence: number): void {
+    const { group } = this;
+    const due = joinTimeOf(bytes, at);
+    const fresh = sequence > group.storage.maybeDelivered;
+    this.listedUpTo = sequence;
+    group.changed(false);
+    if (due === 0) group.states.hold(sequence, fresh);
+    else {
+      this.schedule.add(sequence, due, fresh || due > group.queue.time());
+      group.positionReports?.pending(sequence);
+    }
   }
 
   /** Whether a message must wait for an earlier one. The first call lists it, so first calls must be in sequence order. */
   mustHold(bytes: Uint8Array, at: number, sequence: number): boolean {
     if (sequence <= this.listedUpTo && this.heads.get(sequence) !== undefined) return false;
-    const key = shortened(keyOfMessage(bytes, at, this.group.queue.host.readNative));
+    const key = this.keyOf(bytes, at);
     if (sequence <= this.listedUpTo) return key !== '';
     this.listedUpTo = sequence;
-    if (key === '') return false;
+    return !this.add(key, sequence);
+  }
+
+  /** Lists the message that `firstUnlisted` has returned. */
+  relist(bytes: Uint8Array, at: number, sequence: number): void {
+    const { group, schedule } = this;
+    const { states } = group;
+    const key = this.keyOf(bytes, at);
+    const due = joinTimeOf(bytes, at);
+    const place = states.placeOf(sequence);
+    this.listedUpTo = sequence;
+    if (place > sequence) schedule.addPlaced(place, { sequence, key, due });
+    else if (due === 0 || place > 0) this.addRead(key, sequence);
+    else if (this.isWaiting(sequence) && states.countOf(sequence) === 0) schedule.add(sequence, due);
+    else {
+      // It has started while the queue was unordered.
+      states.setPlace(sequence, sequence);
+      group.changed(false);
+      this.addRead(key, sequence);
+    }
+    if (!this.isRelisting) this.restorePlaces(Number.POSITIVE_INFINITY);
+  }
+
+  /** Lists the scheduled messages that had joined their keys ahead of this message before a restart. */
+  restorePlaces(before: number): void {
+    const { schedule, group } = this;
+    for (let batch = schedule.takePlaced(before); batch.length > 0; batch = schedule.takePlaced(before))
+      for (const { key, sequence } of batch) if (!group.isDone(sequence)) this.addRead(key, sequence);
+  }
+
+  /** Lists a scheduled message that is due, ahead of the message `place`. */
+  join(bytes: Uint8Array, at: number, sequence: number, place: number): void {
+    const { group } = this;
+    const isHead = this.add(this.keyOf(bytes, at), sequence);
+    group.states.setPlace(sequence, place);
+    group.states.hold(sequence);
+    if (group.durable) {
+      this.unplaced.add(sequence);
+      group.storage.whenStored(() => this.placed.push(sequence), isHead);
+    } else if (isHead) this.activate(sequence);
+  }
+
+  private keyOf(bytes: Uint8Array, at: number): string {
+    return shortened(keyOfMessage(bytes, at, this.group.queue.host.readNative));
+  }
+
+  private isWaiting(sequence: number): boolean {
+    const state = this.group.states.stateOf(sequence);
+    return state === State.READY || state === State.DELAYED;
+  }
+
+  /** Adds a message to the end of its key's list. Returns true if no other message precedes it. */
+  private add(key: string, sequence: number): boolean {
+    if (key === '') return true;
     const messages = this.keys.get(key);
     if (messages === undefined) this.open(key, sequence);
     else this.append(messages, sequence);
-    return messages !== undefined;
+    return messages === undefined;
+  }
+
+  /** Like `add`, for a message that already has a state. */
+  private addRead(key: string, sequence: number): void {
+    if (this.add(key, sequence)) this.turns.add(sequence, sequence);
+    else if (this.isWaiting(sequence)) this.group.states.hold(sequence);
+  }
+
+  /** Makes a held head ready, unless its place has yet to be stored. */
+  private activate(head: number): void {
+    const { states } = this.group;
+    if (states.stateOf(head) === State.HELD && !this.unplaced.has(head)) states.requeue(head, head, false);
+  }
+
+  /**
+   * Returns the held messages that are worth reading together with the ready ones: for each key that is running low, an
+   * equal share of `budget` messages from the front of its list.
+   */
+  toPrefetch(ready: readonly number[], budget: number, isInMemory: (sequence: number) => boolean): number[] {
+    const lists = new Set<Fifo<number>>();
+    for (const head of ready) {
+      const later = this.heads.get(head)?.later;
+      if (later !== undefined) lists.add(later);
+    }
+    let visits = budget;
+    for (const { head, later } of this.blocked.values()) {
+      if (visits-- === 0) break;
+      if (!this.isWaiting(head)) lists.add(later!);
+    }
+    const share = Math.floor(budget / lists.size);
+    const found: number[] = [];
+    for (const later of share > 0 ? lists : []) {
+      const count = Math.min(share, later.size);
+      // Adding a few messages to each list at every read would read their chunks again and again.
+      if (isInMemory(later.at((count - 1) >> 2)!)) continue;
+      for (let index = 0; index < count; index++) found.push(later.at(index)!);
+    }
+    return found;
   }
 
   private open(key: string, head: number): void {
@@ -226,6 +368,13 @@ export class KeyOrder {
       this.acknowledged = [];
       for (const messages of acknowledged) this.advance(messages);
     }
+    if (this.placed.length > 0) {
+      for (const sequence of this.placed) {
+        this.unplaced.delete(sequence);
+        if (this.heads.get(sequence) !== undefined) this.activate(sequence);
+      }
+      this.placed = [];
+    }
     if (withdrawn.length > 0) {
       const running = inFlightOf(group);
       this.withdrawn = withdrawn.filter(({ head }) => running.has(head));
@@ -241,6 +390,7 @@ export class KeyOrder {
       this.needsCommit = false;
       if (this.releasing > 0) this.group.changed();
     }
+    if (this.group.states.scheduledCount > 0) this.group.arm();
     this.watchLimit();
   }
 
@@ -282,7 +432,7 @@ export class KeyOrder {
         this.blocked.delete(messages);
         this.block(messages);
       }
-      if (states.stateOf(head) === State.HELD) states.requeue(head, head, false);
+      this.activate(head);
     }
     this.shrunk(messages, before);
   }
@@ -318,14 +468,16 @@ export class KeyOrder {
     this.group.queue.host.memory.held.add(bytes);
   }
 
-  /** Makes all held messages ready, because the queue is no longer ordered. */
+  /** Releases all held and scheduled messages, because the queue is no longer ordered. */
   releaseAll(): void {
     const { states } = this.group;
-    for (const { later } of this.blocked.values()) {
-      for (const sequence of later!.take()) {
-        if (states.stateOf(sequence) === State.HELD) states.requeue(sequence, sequence, false);
-      }
-    }
+    const release = (sequence: number) => {
+      if (states.stateOf(sequence) === State.HELD) states.requeue(sequence, sequence, false);
+    };
+    for (const { later } of this.blocked.values()) later!.take().forEach(release);
+    this.unplaced.forEach(release);
+    this.schedule.releaseAll();
+    this.group.arm();
   }
 
   close(): void {

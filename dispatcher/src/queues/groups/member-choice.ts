@@ -13,7 +13,7 @@
 // `DeliveryLoop` then picks the job: first those that a timeout has held up (`Member.overdue`), then a new one for each
 // retry that has failed again (`Member.turns`), then retries, and then new ones. A less healthy consumer passes the
 // retries (`RetryBypass`), and a job that may have crashed a `WorkerProcess` runs alone (`CrashSuspects`). Later,
-// `Rebalancer` recalls prefetched jobs for idle consumers. In an ordered queue, retries take turns (`RetryRotation`).
+// `Rebalancer` recalls prefetched jobs for idle consumers. In an ordered queue, the ready keys take turns (`KeyTurns`).
 
 import type { Group } from './group.js';
 import type { Member } from './member.js';

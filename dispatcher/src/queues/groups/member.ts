@@ -6,7 +6,6 @@ import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
 import { ReadySearch, RetryBypass } from './retry-bypass.js';
-import { RetryRotation } from './retry-rotation.js';
 import { Selection } from './selection.js';
 import type { WorkerProcess } from './worker.js';
 
@@ -115,7 +114,6 @@ export class Member {
   /** Number of places that repeated failures have freed. They go to new messages, so that retries cannot starve those. */
   turns = 0;
   private untriedSearch: ReadySearch | undefined = undefined;
-  private rotation: RetryRotation | undefined = undefined;
   private heldUp: Range | undefined = undefined;
   /** A message that must run alone. The consumer holds it, or is finishing its other messages to receive it. */
   private isolated: { readonly sequence: number; readonly isHeld: boolean } | undefined = undefined;
@@ -257,7 +255,6 @@ export class Member {
 
   noteDelivery(first: number, count: number, isRetry: boolean): void {
     this.delivered += count;
-    if (isRetry) this.rotation?.delivered(first);
     this.isolated = isRetry && this.group.runsAlone(first) ? { sequence: first, isHeld: true } : undefined;
   }
 
@@ -277,11 +274,6 @@ export class Member {
       this.group.reportReturns();
     }
     return this.bypass;
-  }
-
-  get retryRotation(): RetryRotation {
-    this.rotation ??= new RetryRotation(this);
-    return this.rotation;
   }
 
   /** Finds the ready messages that have never failed. */

@@ -25,6 +25,8 @@ export const State = {
   MOVING: 5,
   /** Waiting for an earlier message with the same key. Stored like a ready message. See `KeyOrder`. */
   HELD: 6,
+  /** Waiting to join its key in an ordered queue. Stored like a delayed message. See `KeySchedule`. */
+  SCHEDULED: 7,
 } as const;
 
 /**
@@ -33,13 +35,14 @@ export const State = {
  */
 const FRESH = 8;
 const STATE = 7;
-const STATES = 7;
+const STATES = 8;
 
 const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 
-/** Flags in the run-length encoding of message states. They indicate that a delivery count or a due time follows. */
+/** Flags in the run-length encoding of message states. They indicate that a delivery count, due time or place follows. */
 const HAS_COUNT = 16;
 const HAS_DUE = 32;
+const HAS_PLACE = 64;
 
 /** Shared, because a page with many due times would grow a new buffer eight times in each commit. */
 const pageWriter = new RecordWriter();
@@ -56,13 +59,15 @@ export class MessagePage {
   /** Failed delivery attempts per message. The array is allocated on first use. */
   private counts: Uint32Array | undefined = undefined;
   private dues: Float64Array | undefined = undefined;
+  private places: Float64Array | undefined = undefined;
 
   constructor() {
     this.stateCounts[State.OPEN] = PAGE_MESSAGES;
   }
 
   get memoryBytes(): number {
-    return this.states.byteLength + (this.counts?.byteLength ?? 0) + (this.dues?.byteLength ?? 0);
+    const { states, counts, dues, places } = this;
+    return states.byteLength + (counts?.byteLength ?? 0) + (dues?.byteLength ?? 0) + (places?.byteLength ?? 0);
   }
 
   stateOf(offset: number): number {
@@ -79,6 +84,10 @@ export class MessagePage {
 
   dueOf(offset: number): number {
     return this.dues?.[offset] ?? 0;
+  }
+
+  placeOf(offset: number): number {
+    return this.places?.[offset] ?? 0;
   }
 
   set(offset: number, state: number, fresh = false): void {
@@ -108,6 +117,11 @@ export class MessagePage {
     this.dues[offset] = due;
   }
 
+  setPlace(offset: number, place: number): void {
+    this.places ??= new Float64Array(PAGE_MESSAGES);
+    this.places[offset] = place;
+  }
+
   /**
    * Whether the consumer group has finished with all messages in this block. If so, the getter also frees the block's
    * arrays.
@@ -117,6 +131,7 @@ export class MessagePage {
     this.states = ALL_SETTLED;
     this.counts = undefined;
     this.dues = undefined;
+    this.places = undefined;
     return true;
   }
 
@@ -134,14 +149,6 @@ export class MessagePage {
     let next = Math.max(offset, this.readyFrom);
     while (next < PAGE_MESSAGES && (states[next]! & STATE) !== State.READY) next++;
     if (offset <= this.readyFrom) this.readyFrom = next;
-    return next;
-  }
-
-  /** Like `firstReady`, for a message that has failed before. */
-  firstRetry(offset: number): number {
-    if (this.counts === undefined) return PAGE_MESSAGES;
-    let next = this.firstReady(offset);
-    while (next < PAGE_MESSAGES && this.counts[next] === 0) next = this.firstReady(next + 1);
     return next;
   }
 
@@ -167,16 +174,19 @@ export class MessagePage {
       const state = this.storedState(at);
       const count = state === State.SETTLED ? 0 : this.countOf(at);
       const due = state === State.DELAYED || state === (State.DELAYED | FRESH) ? this.dueOf(at) : 0;
+      const place = state === State.SETTLED ? 0 : this.placeOf(at);
       let end = at + 1;
-      while (end < PAGE_MESSAGES && this.isEqual(end, state, count, due)) end++;
-      if (state !== State.OPEN || count > 0) empty = false;
-      writer.integer(end - at).integer(state | (count > 0 ? HAS_COUNT : 0) | (due > 0 ? HAS_DUE : 0));
+      while (end < PAGE_MESSAGES && this.isEqual(end, state, count, due, place)) end++;
+      const kind = state | (count > 0 ? HAS_COUNT : 0) | (due > 0 ? HAS_DUE : 0) | (place > 0 ? HAS_PLACE : 0);
+      if (kind !== State.OPEN) empty = false;
+      writer.integer(end - at).integer(kind);
       if (count > 0) writer.integer(count);
       if (due > 0) {
         // Store a zigzag-encoded delta, because adjacent due times are close but not ordered.
         writer.integer(due >= last ? 2 * (due - last) : 2 * (last - due) - 1);
         last = due;
       }
+      if (place > 0) writer.integer(place);
       at = end;
     }
     return empty ? undefined : writer.finish();
@@ -185,14 +195,18 @@ export class MessagePage {
   private storedState(offset: number): number {
     const state = this.states[offset]!;
     const kind = state & STATE;
+    if (kind <= State.SETTLED) return state;
     if (kind === State.MOVING) return State.SETTLED;
+    if (kind === State.SCHEDULED) return State.DELAYED | (state & FRESH);
     return kind === State.READY || kind === State.DEAD || kind === State.HELD ? state & FRESH : state;
   }
 
-  private isEqual(offset: number, state: number, count: number, due: number): boolean {
+  private isEqual(offset: number, state: number, count: number, due: number, place: number): boolean {
     if (this.storedState(offset) !== state) return false;
     if (state === State.SETTLED) return true;
-    return this.countOf(offset) === count && (due === 0 || this.dueOf(offset) === due);
+    return (
+      this.countOf(offset) === count && this.placeOf(offset) === place && (due === 0 || this.dueOf(offset) === due)
+    );
   }
 
   /**
@@ -210,6 +224,7 @@ export class MessagePage {
       const count = kind & HAS_COUNT ? reader.integer() : 0;
       const step = kind & HAS_DUE ? reader.integer() : 0;
       if (kind & HAS_DUE) last += step % 2 === 0 ? step / 2 : -(step + 1) / 2;
+      const place = kind & HAS_PLACE ? reader.integer() : 0;
       if (length === 0 || at + length > PAGE_MESSAGES || (kind & STATE) > State.DELAYED) {
         throw new TrunklineError('STORE_DAMAGED', 'the stored message states cannot be read');
       }
@@ -217,6 +232,7 @@ export class MessagePage {
         page.set(at, kind & STATE, (kind & FRESH) !== 0);
         page.setCount(at, count);
         if (kind & HAS_DUE) page.setDue(at, last);
+        if (place > 0) page.setPlace(at, place);
       }
     }
     return page;

@@ -2,6 +2,7 @@ import { LazyMap, LazySet } from '../lazy-collections.js';
 import { type Range, Ranges } from '../ranges.js';
 import { DueIndex } from './due-index.js';
 import { MessagePage, PAGE_MESSAGES, pageOf, SETTLED_PAGE, State } from './message-page.js';
+import { JOURNAL_PAGE, SettledJournal } from './settled-journal.js';
 
 /** Consecutive messages that are ready for redelivery and have the same delivery count. */
 export interface ReadyRun {
@@ -27,7 +28,7 @@ export class MessageStates {
   private forgotten: Ranges | undefined = undefined;
   private dueIndex: DueIndex | undefined = undefined;
   /** Number of messages in each state. The entries for open and settled messages are not accurate. */
-  private readonly stateCounts = [0, 0, 0, 0, 0, 0, 0];
+  private readonly stateCounts = [0, 0, 0, 0, 0, 0, 0, 0];
   /** Index of the first block of message states that may contain a message ready for redelivery. */
   private readyFrom = Number.POSITIVE_INFINITY;
   private lastPage = -1;
@@ -35,6 +36,9 @@ export class MessageStates {
   private readonly changed = new LazySet<number>();
   /** Blocks of message states that are in the store or in an unfinished commit. */
   private readonly stored = new LazySet<number>();
+  private journal: SettledJournal | undefined = undefined;
+  /** Whether the journal stands in for the changes that deliveries and acknowledgements make to the pages. */
+  private isJournaling = false;
   /** Called when messages that were in flight or delayed become ready. */
   onReturned: ((first: number, last: number) => void) | undefined = undefined;
 
@@ -72,8 +76,13 @@ export class MessageStates {
     return this.stateCounts[State.READY]!;
   }
 
+  /** Includes the scheduled messages. */
   get delayedCount(): number {
-    return this.stateCounts[State.DELAYED]!;
+    return this.stateCounts[State.DELAYED]! + this.scheduledCount;
+  }
+
+  get scheduledCount(): number {
+    return this.stateCounts[State.SCHEDULED]!;
   }
 
   get heldCount(): number {
@@ -129,6 +138,11 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))?.countOf(sequence % PAGE_MESSAGES) ?? 0;
   }
 
+  /** Returns the message ahead of which a scheduled one has joined its key, or 0. See `KeySchedule`. */
+  placeOf(sequence: number): number {
+    return this.pages.get(pageOf(sequence))?.placeOf(sequence % PAGE_MESSAGES) ?? 0;
+  }
+
   private isDelayedUntil(sequence: number, due: number): boolean {
     if (this.stateOf(sequence) !== State.DELAYED) return false;
     return this.pages.get(pageOf(sequence))!.dueOf(sequence % PAGE_MESSAGES) === due;
@@ -160,18 +174,6 @@ export class MessageStates {
       next = this.endOf(index) + 1;
     }
     return undefined;
-  }
-
-  /** Yields the held messages from `from` on, in order. */
-  *held(from: number): Generator<number> {
-    for (let index = pageOf(from); this.heldCount > 0 && index <= this.lastPage; index++) {
-      const page = this.pages.get(index);
-      if (page === undefined || page.stateCounts[State.HELD] === 0) continue;
-      const start = index * PAGE_MESSAGES;
-      for (let offset = Math.max(0, from - start); offset < PAGE_MESSAGES; offset++) {
-        if (page.stateOf(offset) === State.HELD) yield start + offset;
-      }
-    }
   }
 
   /** Returns the settled parts of a range. */
@@ -255,6 +257,7 @@ export class MessageStates {
     const inOrder = from === this.position + 1;
     if (!inOrder || this.pages.size > 0) this.settlePages(from, last, inOrder);
     if (inOrder) this.moveTo(last);
+    else if (this.isJournaling) this.journal!.add(from, last);
   }
 
   private settlePages(first: number, last: number, existing: boolean): void {
@@ -269,12 +272,16 @@ export class MessageStates {
           this.put(each, State.SETTLED);
           // The block of states needs no write if the store already shows the message as finished. That is the case if
           // the group's position has passed the message, or if the message was committed to the dead letter queue.
-          if (!existing && state !== State.MOVING) this.changed.add(index);
+          if (!existing && state !== State.MOVING) this.progressed(index);
         }
         if (page.isSettled) this.pages.set(index, SETTLED_PAGE);
       }
       next = end + 1;
     }
+  }
+
+  private progressed(index: number): void {
+    (this.isJournaling ? this.journal!.pages : this.changed).add(index);
   }
 
   private moveTo(last: number): void {
@@ -307,6 +314,7 @@ export class MessageStates {
 
   private dropPage(index: number): void {
     this.pages.delete(index);
+    this.journal?.pages.delete(index);
     if (this.stored.has(index)) this.changed.add(index);
     else this.changed.delete(index);
   }
@@ -337,6 +345,24 @@ export class MessageStates {
     const isStoredAlike = fresh === this.isFresh(sequence) && this.stateOf(sequence) !== State.DELAYED;
     if (!isStoredAlike) this.changed.add(pageOf(sequence));
     this.put(sequence, State.HELD, fresh);
+  }
+
+  /** Keeps a message back until it joins its key. `fresh` is true if it has never been delivered. */
+  schedule(sequence: number, due: number, fresh = this.isFresh(sequence)): void {
+    if (!this.isDelayedUntil(sequence, due)) this.changed.add(pageOf(sequence));
+    this.put(sequence, State.SCHEDULED, fresh);
+    this.pageFor(sequence).setDue(sequence % PAGE_MESSAGES, due);
+  }
+
+  /** Turns a scheduled message into a delayed one. */
+  unschedule(sequence: number): void {
+    this.put(sequence, State.DELAYED, this.isFresh(sequence));
+    this.dues.add(sequence, this.pageFor(sequence).dueOf(sequence % PAGE_MESSAGES), this.delayedCount);
+  }
+
+  setPlace(sequence: number, place: number): void {
+    this.pageFor(sequence).setPlace(sequence % PAGE_MESSAGES, place);
+    this.changed.add(pageOf(sequence));
   }
 
   setCount(sequence: number, count: number): void {
@@ -410,19 +436,6 @@ export class MessageStates {
     return undefined;
   }
 
-  /** Returns the first ready message at or after `from` that has failed before. */
-  firstRetry(from: number): ReadyRun | undefined {
-    const firstPage = Math.max(this.readyFrom, pageOf(Math.max(from, this.position + 1)));
-    for (let index = firstPage; index <= this.lastPage; index++) {
-      const page = this.pages.get(index);
-      if (page === undefined || page.stateCounts[State.READY] === 0) continue;
-      const start = index * PAGE_MESSAGES;
-      const offset = page.firstRetry(Math.max(0, from - start));
-      if (offset < PAGE_MESSAGES) return this.firstReady(1, start + offset);
-    }
-    return undefined;
-  }
-
   /** Yields the sequence numbers of the messages from `from` on that are ready for redelivery, in order. */
   *ready(from = 0): Generator<number> {
     let left = this.readyCount;
@@ -441,7 +454,7 @@ export class MessageStates {
   /** Marks a range of messages as in flight. */
   deliver(first: number, last: number): void {
     for (let next = first; next <= last; next++) {
-      if (this.isFresh(next)) this.changed.add(pageOf(next));
+      if (this.isFresh(next)) this.progressed(pageOf(next));
       this.put(next, State.OPEN);
     }
   }
@@ -456,9 +469,20 @@ export class MessageStates {
 
   // ---- Persistence ----
 
-  /** Encodes the blocks of message states that have changed since the last call. */
-  takeChanges(): PageRecords {
+  /**
+   * Encodes the blocks of message states that have changed since the last call.
+   * @param useJournal Requires that the commit marks the group as having consumers, because the journal omits deliveries.
+   */
+  takeChanges(useJournal = false): PageRecords {
     const records = new Map<number, Uint8Array | null>();
+    if (useJournal) this.journal ??= new SettledJournal();
+    this.isJournaling = useJournal;
+    const { journal } = this;
+    if (journal !== undefined) {
+      if (!useJournal || journal.isFull) for (const index of journal.clear()) this.changed.add(index);
+      const record = journal.takeRecord(this.position);
+      if (record !== undefined) records.set(JOURNAL_PAGE, record);
+    }
     for (const index of this.changed) {
       const offset = Math.max(0, this.position + 1 - index * PAGE_MESSAGES);
       const record = this.pages.get(index)?.encode(offset);
@@ -474,14 +498,17 @@ export class MessageStates {
   /** Marks blocks of message states as changed again after their commit failed, so that the next commit writes them. */
   notStored(records: PageRecords): void {
     for (const index of records.keys()) {
-      this.changed.add(index);
-      this.stored.add(index);
+      if (index === JOURNAL_PAGE) this.journal!.rewrite();
+      else {
+        this.changed.add(index);
+        this.stored.add(index);
+      }
     }
   }
 
   /** Returns the indexes of the blocks of message states that may exist in the store. */
   storedPages(): Iterable<number> {
-    return this.stored;
+    return this.journal?.isStored ? [...this.stored, JOURNAL_PAGE] : this.stored;
   }
 
   /**
@@ -505,6 +532,10 @@ export class MessageStates {
         page.setCount(offset, 0);
         this.changed.add(index);
       }
+      if (page.placeOf(offset) > last + 1 || (page.placeOf(offset) > 0 && start + offset > last)) {
+        page.setPlace(offset, start + offset > last ? 0 : last + 1);
+        this.changed.add(index);
+      }
       const state = page.stateOf(offset);
       if (page.isFresh(offset) && (state === State.DELAYED ? page.dueOf(offset) : 0) <= delivered) {
         page.set(offset, state);
@@ -513,6 +544,13 @@ export class MessageStates {
       this.stateCounts[state]!++;
       if (state === State.DELAYED) this.dues.add(start + offset, page.dueOf(offset), Number.POSITIVE_INFINITY);
     }
+  }
+
+  /** Applies a stored journal up to sequence number `upTo`. The next commit replaces it with pages. */
+  restoreJournal(ranges: readonly Range[], upTo: number): void {
+    for (const { first, last } of ranges) this.settle(first, Math.min(last, upTo));
+    this.journal = new SettledJournal();
+    this.journal.rewrite();
   }
 
   /** Counts a failed attempt for the ready messages in the ranges, up to sequence number `upTo`. */

@@ -70,6 +70,7 @@ export class PositionReports {
     const { states } = this.group;
     const state = states.stateOf(sequence);
     if (state === State.DEAD || state === State.MOVING) return true;
+    if (state === State.SCHEDULED) return true;
     return (state === State.DELAYED || state === State.HELD) && states.countOf(sequence) === 0;
   }
 }

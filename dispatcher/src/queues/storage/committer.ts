@@ -3,6 +3,7 @@ import {
   type Flushable,
   type Flusher,
   type Log,
+  readU32,
   Timer,
   type Timers,
   TrunklineError,
@@ -18,7 +19,7 @@ import type { Range } from '../ranges.js';
 import { CommitOrder } from './commit-order.js';
 import { MemoryCommitter } from './memory-committer.js';
 import { SkippedPositions } from './skipped-positions.js';
-import type { Commit, Store } from './store.js';
+import { type Commit, ORDERED_CHUNK_BYTES, type Store } from './store.js';
 import { StoreHealth } from './store-health.js';
 
 /** Size limits of one commit. */
@@ -292,7 +293,7 @@ export class Committer implements Flushable {
     const time = this.options.time.takeRecord();
     if (time !== undefined) put.set(TIME_RECORD, time);
     const commit: Commit = {
-      append: batches.map(appendOf),
+      append: appendsOf(batches),
       put,
       trim: changed.trimmed.map(({ id, floor }) => ({ queue: id, upTo: floor })),
       drop: [...drops, ...changed.emptied.map(({ id }) => id)],
@@ -481,9 +482,25 @@ function write(store: Store, commit: Commit): Promise<void> {
   }
 }
 
-function appendOf({ queue, chunk }: PublishBatch): Commit['append'][number] {
-  const { bytes } = chunk.open(queue.host);
-  return { queue: queue.id, first: chunk.first, last: chunk.last, bytes };
+function appendsOf(batches: readonly PublishBatch[]): Commit['append'] {
+  const chunks: Commit['append'][number][] = [];
+  for (const { queue, chunk } of batches) {
+    const { bytes } = chunk.open(queue.host);
+    const maxBytes = queue.options.order === 'key' ? ORDERED_CHUNK_BYTES : bytes.length;
+    let { first } = chunk;
+    let start = 0;
+    for (let sequence = first, at = 0; bytes.length - start > maxBytes && sequence <= chunk.last; sequence++) {
+      const end = at + readU32(bytes, at);
+      if (end - start > maxBytes && sequence > first) {
+        chunks.push({ queue: queue.id, first, last: sequence - 1, bytes: bytes.subarray(start, at) });
+        first = sequence;
+        start = at;
+      }
+      at = end;
+    }
+    chunks.push({ queue: queue.id, first, last: chunk.last, bytes: start === 0 ? bytes : bytes.subarray(start) });
+  }
+  return chunks;
 }
 
 const closedError = () => new TrunklineError('STORE_FAILED', 'the store was closed', { retryable: true });

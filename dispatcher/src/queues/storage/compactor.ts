@@ -5,7 +5,7 @@ import type { Queue } from '../queue.js';
 import type { Range } from '../ranges.js';
 import type { CachedChunk } from './cached-chunk.js';
 import { MAX_READ_RANGES } from './chunk-source.js';
-import { SPLIT_BYTES } from './store.js';
+import { ORDERED_CHUNK_BYTES } from './store.js';
 
 /** Minimum time for which a message stays before its chunk is examined, in ms. Most chunks are deleted whole meanwhile. */
 const EXAMINE_AFTER = 500;
@@ -88,9 +88,11 @@ export class Compactor {
   /** Notes that a chunk was read from the store, and that some of its bytes were not needed. */
   wasted(chunk: CachedChunk, bytes: number): void {
     const { first, last, size } = chunk;
-    if (size <= 4 * SPLIT_BYTES || bytes < 0.75 * size || first === last) return;
+    if (size <= ORDERED_CHUNK_BYTES || bytes < 0.75 * size || first === last) return;
     this.waste += bytes;
-    if (this.waste < SPLIT_AFTER * size || this.splits.some((split) => split.first === first)) return;
+    // The keys of an ordered queue would keep reading such a chunk, which an earlier release or configuration wrote.
+    const tolerated = this.queue.options.order === 'key' ? 0 : SPLIT_AFTER * size;
+    if (this.waste < tolerated || this.splits.some((split) => split.first === first)) return;
     this.waste = 0;
     this.splits.push({ first, last });
     // Nothing would delete a part that has only deleted messages.

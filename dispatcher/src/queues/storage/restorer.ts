@@ -10,11 +10,13 @@ import {
 } from '../groups/group-record.js';
 import { MessagePage } from '../groups/message-page.js';
 import { MessageStates } from '../groups/message-states.js';
+import { decodeJournal, JOURNAL_PAGE } from '../groups/settled-journal.js';
 import { decodeIds, type IdBlock } from '../publish/message-ids.js';
 import { PublishedRanges } from '../publish/published-ranges.js';
 import { Publisher } from '../publish/publisher.js';
 import { Queue } from '../queue.js';
 import type { QueueHost } from '../queue-host.js';
+import type { Range } from '../ranges.js';
 import { TIME_RECORD } from './committer.js';
 import { RecordList, type RecordSet } from './record-set.js';
 import type { Damage, StoreContents } from './store.js';
@@ -35,7 +37,9 @@ interface StoredRecord {
 /** The records of one queue. */
 type Records = readonly StoredRecord[];
 
-type PagesByGroup = Map<string, [index: number, page: MessagePage][]>;
+/** A page of message states, or the ranges of a `SettledJournal`. */
+type StoredPage = [index: number, page: MessagePage | Range[]];
+type PagesByGroup = Map<string, StoredPage[]>;
 
 const NOTHING: ReadonlyMap<string, never> = new Map<string, never>();
 
@@ -204,7 +208,8 @@ export class Restorer {
       if (kind !== 'page') continue;
       const [index] = place.split('/', 1);
       const name = place.slice(index!.length + 1);
-      const page = groups.has(name) ? this.decoded(key, () => MessagePage.decode(bytes)) : undefined;
+      const decode = () => (Number(index) === JOURNAL_PAGE ? decodeJournal(bytes) : MessagePage.decode(bytes));
+      const page = groups.has(name) ? this.decoded(key, decode) : undefined;
       if (page === undefined) {
         this.orphans.push(key);
         continue;
@@ -225,7 +230,7 @@ export class Restorer {
     { id, last, options, removed }: Queue,
     name: string,
     head: GroupHead & { firstFormat?: FirstFormat },
-    pages: readonly [number, MessagePage][],
+    pages: readonly StoredPage[],
   ): GroupState {
     const { firstFormat, lost, paused, hadConsumer } = head;
     const known = firstFormat === undefined ? head.next - 1 : Math.max(head.position, lastSettled(firstFormat));
@@ -237,7 +242,8 @@ export class Restorer {
     const reserved = Math.min(head.reserved, last);
     const states = new MessageStates(Math.min(head.position, last));
     const delivered = head.active ? this.stoppedBy : Number.NEGATIVE_INFINITY;
-    for (const [index, page] of pages) states.restorePage(index, page, last, delivered);
+    for (const [index, page] of pages)
+      if (page instanceof MessagePage) states.restorePage(index, page, last, delivered);
     // With `maxDeliveries: 1`, treat a message that may have been delivered as undelivered. Otherwise it could be
     // dead-lettered without ever reaching a consumer.
     if (firstFormat !== undefined) applyFirstFormat(states, firstFormat, reserved, options.maxDeliveries === 1 ? 0 : 1);
@@ -246,6 +252,7 @@ export class Restorer {
       states.forget(range.first, end);
       states.settle(range.first, end);
     }
+    for (const [, page] of pages) if (Array.isArray(page)) states.restoreJournal(page, next - 1);
     states.restored(next);
     return { next, reserved, lost, states, paused, hadConsumer };
   }

@@ -12,6 +12,9 @@ export const POSITION_RECORD = 'log';
 /** Maximum size of the parts of a split chunk, in bytes, unless a message is larger. Two fill a page of SQLite. */
 export const SPLIT_BYTES = 4000;
 
+/** Maximum size of the chunks in which an ordered queue is written, because its keys read them a few messages at a time. */
+export const ORDERED_CHUNK_BYTES = 4 * SPLIT_BYTES;
+
 /** The messages of one queue that were stored by one commit, or a part of them, concatenated in wire format. */
 export interface Chunk {
   /** Sequence number of the first message. The chunk contains every message from `first` to `last`. */

@@ -32,6 +32,11 @@ export const AMQP_FORM = 128;
  * is never sent to clients, for which the same bit has another meaning.
  */
 export const REDRIVEN = 64;
+/**
+ * Header flag that accompanies `Flag.TIMED` since store format 5, and is never sent to clients. A message with a delay
+ * and without the flag blocks its key in an ordered queue, as it did when it was published.
+ */
+const JOINS_WHEN_DUE = 4;
 /** The header flags that a publisher may set. The dispatcher controls all other flags. */
 export const PUBLISHER_FLAGS = Flag.JSON | Flag.TIMED;
 /** The header flags allowed on messages that the dispatcher publishes internally. */
@@ -52,7 +57,8 @@ export function stamp(bytes: Uint8Array, start: number, end: number, { sequence,
   let next = sequence;
   for (let at = start; at < end; at += readU32(bytes, at)) {
     bytes[at + OFFSET.type] = Type.RESPONSE;
-    bytes[at + OFFSET.flags] = bytes[at + OFFSET.flags]! & flags;
+    const kept = bytes[at + OFFSET.flags]! & flags;
+    bytes[at + OFFSET.flags] = (kept & Flag.TIMED) === 0 ? kept : kept | JOINS_WHEN_DUE;
     writeU32(bytes, at + OFFSET.line, low);
     writeU53(bytes, at + OFFSET.sequence, next++);
     writeU32(bytes, at + OFFSET.generation, high);
@@ -66,6 +72,13 @@ export function storedAt(bytes: Uint8Array, at: number): number {
 
 export function isTimed(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + OFFSET.flags]! & Flag.TIMED) !== 0;
+}
+
+/** Returns the time at which a scheduled message joins its key in an ordered queue, or 0 if it joins when it is stored. */
+export function joinTimeOf(bytes: Uint8Array, at: number): number {
+  if ((bytes[at + OFFSET.flags]! & JOINS_WHEN_DUE) === 0) return 0;
+  const { key, delayMs = 0 } = metaOf(bytes, at) ?? NO_META;
+  return key !== '' && delayMs > 0 ? storedAt(bytes, at) + delayMs : 0;
 }
 
 /** Whether a message is delayed, expires, or is meant for a single consumer group. */
@@ -183,7 +196,7 @@ export function deliveryCopy(
   const { code, line, count, redelivered } = delivery;
   const flags = redelivered ? Flag.REDELIVERED : 0;
   for (let at = 0; at < copy.length; at += readU32(copy, at)) {
-    copy[at + OFFSET.flags] = (copy[at + OFFSET.flags]! & ~REDRIVEN) | flags;
+    copy[at + OFFSET.flags] = (copy[at + OFFSET.flags]! & ~(REDRIVEN | JOINS_WHEN_DUE)) | flags;
     writeU32(copy, at + OFFSET.code, code);
     writeU32(copy, at + OFFSET.line, line);
     writeU32(copy, at + OFFSET.generation, count);

@@ -24,6 +24,8 @@ const STEP_BYTES = 8 * 1024 * 1024;
 const CUT_PAGES = 4;
 /** Number of times a commit is retried after it has hit a corrupt page. */
 const CORRUPT_RETRIES = 4;
+/** A row can leave half a page unused, which is this share of the two pages that a queue's first row may add. */
+const FOLLOWING_PIECE = 1 / 4;
 /** Number of free pages that vacuuming leaves in the database file for future messages. */
 const SPARE_PAGES = (16 * 1024 * 1024) / PAGE_BYTES;
 /** Number of pages that one vacuum step returns to the file system. */
@@ -111,7 +113,8 @@ export class StoreDatabase {
 
   commit(commit: ReceivedCommit): void {
     const bytes = commit.append.reduce((sum, chunk) => sum + chunk.bytes.byteLength, 0);
-    this.checkWritable(bytes, commit.append.length);
+    const pieces = piecesOf(commit.append);
+    this.checkWritable(bytes, pieces);
     try {
       this.transactions.run(() => this.apply(commit, false));
     } catch (error) {
@@ -120,7 +123,7 @@ export class StoreDatabase {
     }
     this.queues.cutLater(commit);
     this.no++;
-    this.logged += bytes + (2 * commit.append.length + commit.put.size + commit.trim.length + 4) * PAGE_BYTES;
+    this.logged += bytes + (2 * pieces + commit.put.size + commit.trim.length + 4) * PAGE_BYTES;
     this.marker.write(this.no);
   }
 
@@ -426,4 +429,12 @@ export function openingFault(error: unknown, directory: string): Fault {
   if (isLocked(error))
     return { ...fault, code: 'STORE_LOCKED', message: `${doing}: the store is locked by another process` };
   return fault;
+}
+
+/** Counts the chunks that begin on a page of their own. One that continues its queue's previous chunk shares most pages. */
+function piecesOf(append: ReceivedCommit['append']): number {
+  let pieces = 0;
+  for (let index = 0; index < append.length; index++)
+    pieces += append[index]!.queue === append[index - 1]?.queue ? FOLLOWING_PIECE : 1;
+  return Math.ceil(pieces);
 }

@@ -1,6 +1,7 @@
 import { DeliveryRate } from '../../../../dispatcher/dist/queues/groups/delivery-rate.js';
 import { Group } from '../../../../dispatcher/dist/queues/groups/group.js';
 import { KeyOrder } from '../../../../dispatcher/dist/queues/groups/key-order.js';
+import { KeySchedule } from '../../../../dispatcher/dist/queues/groups/key-schedule.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 import type { Check } from './checker.js';
@@ -37,6 +38,10 @@ export const orderCanaries: readonly Canary[] = [
       return original(...args);
     }),
   ),
+  canary('a scheduled job joins its key early', ['predecessors'], () =>
+    patch(KeySchedule, 'dueBy', (_self, original, [time]) => original((time as number) + 2000)),
+  ),
+  canary('a due job joins behind later ones', ['predecessors'], () => patch(KeyOrder, 'dueBefore', ignore)),
   canary('a dead letter keeps its key', ['progress', 'lost'], () =>
     patch(KeyOrder, 'settled', (_self, original, args) => args[3] && original(...args)),
   ),

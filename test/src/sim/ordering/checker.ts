@@ -1,7 +1,10 @@
 // The promises of ordered and rate-limited queues, checked against what publishers, handlers and an operator see.
 import type { PeekedMessage, QueueMessage } from '@trunkline/subscriber/core';
+import { Group } from '../../../../dispatcher/dist/queues/groups/group.js';
+import { storedAt } from '../../../../dispatcher/dist/queues/storage/stored-message.js';
 import { type SimulatedRuntime, Violation } from '../../support/simulated-runtime.js';
 import { DATE } from '../access.js';
+import { patch } from '../patch.js';
 import { findDisorder, type QueuedMessage } from './key-model.js';
 import type { GroupPlan, Scenario } from './scenario.js';
 
@@ -63,6 +66,8 @@ export class Checker {
   private readonly unordered: Period[] = [];
   /** The group and job of each message that the dead letter queue had when it was last read. */
   private deadLetters = new Set<string>();
+  /** The time of storage of each message that a group has read, on the queue's clock. */
+  private readonly storedAt = new Map<number, number>();
 
   constructor(
     private readonly world: SimulatedRuntime,
@@ -80,6 +85,15 @@ export class Checker {
   }
 
   // ---- Observations ----
+
+  /** Notes the exact times of storage, which clients cannot see. Returns a function that ends this. */
+  watch(): () => void {
+    return patch(Group, 'wants', (_self, original, args) => {
+      const [bytes, at, sequence] = args as [Uint8Array, number, number];
+      this.storedAt.set(sequence, storedAt(bytes, at));
+      return original(...args);
+    });
+  }
 
   disturb(ms: number): void {
     this.disturbances.push({ from: this.world.now, to: this.world.now + ms });
@@ -196,7 +210,12 @@ export class Checker {
       return { ...attempt, mayHaveLapsed: !attempt.isAccepted && hasCause };
     });
     const unorderedFrom = this.unordered.find(({ to }) => to >= job.sentAt)?.from;
-    const message = { sequence, key: job.key, runs, deletedAt: this.deletedAt(copy, sequence), unorderedFrom };
+    // A redriven copy has no delay.
+    const delayMs = sequence === job.sequence ? job.delayMs : 0;
+    const stored = this.storedAt.get(sequence);
+    const joining = { isScheduled: delayMs > 0, joinedAt: stored === undefined ? undefined : stored + delayMs };
+    const deletedAt = this.deletedAt(copy, sequence);
+    const message = { sequence, key: job.key, runs, deletedAt, unorderedFrom, ...joining };
     if (!this.mayExpireUnread) return { ...message, deadLetteredAt };
     return { ...message, deletedAt: Math.min(message.deletedAt, deadLetteredAt) };
   }

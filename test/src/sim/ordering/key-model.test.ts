@@ -41,3 +41,10 @@ test('a message waits for neither other keys, nor the empty key, nor an order th
   assert.equal(checks({}, { unorderedFrom: 10 }), '');
   assert.equal(checks({}, { unorderedFrom: 11 }), 'predecessors');
 });
+
+test('a scheduled message takes its place when it is due', () => {
+  const scheduled = { isScheduled: true, joinedAt: 5, runs: [run(13, 14)] };
+  assert.equal(checks(scheduled, { joinedAt: 4 }), '');
+  assert.equal(checks(scheduled, { joinedAt: 5 }), 'predecessors,order');
+  assert.equal(checks({ ...scheduled, runs: [run(6, 7)] }, { joinedAt: 4 }), 'predecessors,order');
+});

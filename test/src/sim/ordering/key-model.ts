@@ -15,6 +15,10 @@ export interface QueuedMessage {
   /** Empty for a message without a key. */
   readonly key: string;
   readonly runs: readonly Run[];
+  /** Whether it was published with a delay. */
+  readonly isScheduled?: boolean;
+  /** The time at which it was stored, plus that delay, on the queue's clock. Undefined if no group has read it. */
+  readonly joinedAt?: number | undefined;
   /** The earliest time at which it may have been deleted. */
   readonly deletedAt?: number | undefined;
   readonly deadLetteredAt?: number | undefined;
@@ -29,6 +33,13 @@ export interface Disorder {
 
 const finishedAt = ({ runs, deletedAt = Infinity, deadLetteredAt = Infinity }: QueuedMessage): number =>
   Math.min(deletedAt, deadLetteredAt, ...runs.map((run) => (run.hasSucceeded ? run.endedAt! : Infinity)));
+
+/** A scheduled message joins its key when it is due, and any other when it is stored. */
+function precedes(one: QueuedMessage, other: QueuedMessage): boolean {
+  if (!one.isScheduled && !other.isScheduled) return one.sequence < other.sequence;
+  if (one.joinedAt === undefined || other.joinedAt === undefined) return false;
+  return (one.joinedAt - other.joinedAt || one.sequence - other.sequence) < 0;
+}
 
 function* compare(earlier: QueuedMessage, later: QueuedMessage): Iterable<Disorder> {
   const { key, sequence, runs, deadLetteredAt = Infinity, unorderedFrom = Infinity } = later;
@@ -50,9 +61,12 @@ export function* findDisorder(messages: Iterable<QueuedMessage>): Iterable<Disor
   const byKey = new Map<string, QueuedMessage[]>();
   for (const message of [...messages].sort((a, b) => a.sequence - b.sequence)) {
     if (message.key === '') continue;
-    const predecessors = byKey.get(message.key) ?? [];
-    for (const earlier of predecessors) yield* compare(earlier, message);
-    predecessors.push(message);
-    byKey.set(message.key, predecessors);
+    const others = byKey.get(message.key) ?? [];
+    for (const other of others) {
+      if (precedes(other, message)) yield* compare(other, message);
+      else if (precedes(message, other)) yield* compare(message, other);
+    }
+    others.push(message);
+    byKey.set(message.key, others);
   }
 }

@@ -115,7 +115,7 @@ export class Publisher {
       key: dice.chance(0.15) ? dice.pick(['', '', BLOCKED]) : `k${dice.between(1, scenario.keys)}`,
       tag: dice.chance(0.08) ? 'rare' : dice.pick(['common', 'other']),
       region: dice.pick(REGIONS),
-      delayMs: dice.chance(0.04) ? dice.between(1, 2000) : 0,
+      delayMs: dice.chance(0.12) ? dice.pick([50, 500, dice.between(1, 2000)]) : 0,
       ttlMs: dice.chance(0.08) ? dice.between(1, 2000) : 0,
       ...fields,
     });

@@ -205,7 +205,9 @@ export async function simulateOrdering(seed: number, print?: (line: string) => v
   const simulation = new OrderSimulation(world);
   const fail = (reason: unknown) => world.fail(reason);
   process.on('unhandledRejection', fail);
+  const unwatch = simulation.checker.watch();
   await simulation.run().catch(fail);
+  unwatch();
   await new Promise((resolve) => setImmediate(resolve));
   process.off('unhandledRejection', fail);
   const { events, now, fingerprint, failure } = world;
