@@ -86,3 +86,16 @@ export async function storeBehindBlockedKey({ blocked, count, keys, limitMs }) {
   await drain({ count: keys, limitMs });
   await addTenants({ count, keys });
 }
+
+/** Adds the jobs of one key after those of another. */
+export async function importBatches({ count, keys, size }) {
+  const text = 'x'.repeat(size);
+  const share = count / keys;
+  for (let key = 0; key < keys; key++)
+    await addJobs(share, (job) => ({ key: `tenant-${key}`, data: { job: key * share + job, text } }));
+}
+
+export async function storeBatches(load) {
+  await createQueue({});
+  await importBatches(load);
+}

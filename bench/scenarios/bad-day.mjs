@@ -3,7 +3,8 @@ import { loadAmqpSystem } from '../lib/amqp-system.mjs';
 import { withDeadline } from '../lib/deadline.mjs';
 import { treeCpuSeconds } from '../lib/machine.mjs';
 import { ProcessGroup } from '../lib/process-group.mjs';
-import { interleaveCold } from '../lib/rounds.mjs';
+import { interleaveCold, pick } from '../lib/rounds.mjs';
+import ordered from '../queue-systems/trunkline-ordered.mjs';
 
 /** Time after which an unfinished step fails the run. */
 const LIMIT_MS = 120_000;
@@ -18,6 +19,8 @@ const AMQP = {
 
 const retryAfter = (delayMs) => ({ attempts: 4, delayMs, jitter: 0.25 });
 const FULL_RETRY = retryAfter(1500);
+/** Trunkline's default backoff. */
+const DEFAULT_RETRY = { attempts: 4, delayMs: 5000, jitter: 0.2 };
 
 const CPU_ROWS = [{ suffix: '', label: 'server CPU time', unit: 'µs', value: 'cpuUs', better: 'less' }];
 const TENANT_ROWS = [
@@ -46,6 +49,17 @@ function blockedKey(keys, count) {
     },
   };
 }
+
+/** The small backlog is drained this many times, because one takes too little CPU time to measure. */
+const SMALL_REPEATS = 10;
+const importOf = (count) => ({ count, keys: 50, size: 1000 });
+/** These rows run an ordered queue under the name `trunkline`, which is the system that `--against` compares. */
+const IMPORT = {
+  systems: ['trunkline'],
+  adapter: ordered.name,
+  role: 'tenant-jobs',
+  start: () => ordered.startWithBacklogs(SMALL_REPEATS + 2),
+};
 
 /** `prepare` and `measured` are functions of the role. Each receives one of the `loads`, which `adapt` may change for a system. */
 export const workloads = [
@@ -81,20 +95,38 @@ export const workloads = [
     systems: ['trunkline', 'trunkline-ordered', 'bullmq'],
     role: 'tenant-jobs',
     // One queue is for the warm-up, and one for the measurement.
-    start: (system) => system.startWithBacklogs?.(2, FULL_RETRY) ?? system.start(),
+    start: (system) => system.startWithBacklogs?.(2, DEFAULT_RETRY) ?? system.start(),
     prepare: 'createQueue',
     measured: 'besideFailingTenant',
     rows: TENANT_ROWS,
     loads: {
-      full: { count: 3000, rate: 200, failing: 1000, failMs: 250, retry: FULL_RETRY },
-      quick: { count: 2000, rate: 200, failing: 1000, failMs: 250, retry: FULL_RETRY },
-      warm: { count: 1000, rate: 1000, failing: 200, failMs: 10, retry: FULL_RETRY },
-      smoke: { count: 20, rate: 200, failing: 5, failMs: 10, retry: FULL_RETRY },
+      full: { count: 3000, rate: 200, failing: 1000, failMs: 250, retry: DEFAULT_RETRY },
+      quick: { count: 2000, rate: 200, failing: 1000, failMs: 250, retry: DEFAULT_RETRY },
+      warm: { count: 1000, rate: 1000, failing: 200, failMs: 10, retry: DEFAULT_RETRY },
+      smoke: { count: 20, rate: 200, failing: 5, failMs: 10, retry: DEFAULT_RETRY },
     },
   },
   blockedKey(1000, 200_000),
   blockedKey(100, 100_000),
   blockedKey(10, 20_000),
+  {
+    ...IMPORT,
+    name: 'bad-import-publish',
+    title: '50 keys publish in batches',
+    prepare: 'createQueue',
+    measured: 'importBatches',
+    rows: [{ suffix: '', label: 'confirmed jobs', unit: 'jobs/s', value: 'jobRate', better: 'more' }],
+    loads: { full: importOf(500_000), quick: importOf(200_000), warm: importOf(20_000), smoke: importOf(100) },
+  },
+  {
+    ...IMPORT,
+    name: 'bad-import-drain',
+    title: 'the batches of 50 keys, drained',
+    prepare: 'storeBatches',
+    measured: 'drain',
+    baseline: { name: 'a backlog of 5,000', load: importOf(5000), repeats: SMALL_REPEATS },
+    loads: { full: importOf(500_000), quick: importOf(50_000), warm: importOf(20_000), smoke: importOf(100) },
+  },
   {
     ...AMQP,
     name: 'bad-wait-queue',
@@ -124,13 +156,13 @@ export const workloads = [
 ];
 
 /** Starts a server and a client process. `measure` runs a load on new queues, and throws unless it completes. */
-export async function openWorkload({ name, role, start, adapt, prepare, measured }, system) {
+export async function openWorkload({ name, role, adapter, start, adapt, prepare, measured }, system) {
   const processes = new ProcessGroup(system, await start(system));
   const { pid, url } = processes.server;
   const client = processes.worker(role);
   const setUp = (step, args) => withDeadline(client.call(step, args), LIMIT_MS, () => `${name}: ${step}`);
   try {
-    await setUp('open', { system: system.name, url, queueType: system.queueType });
+    await setUp('open', { system: adapter ?? system.name, url, queueType: system.queueType });
   } catch (error) {
     await processes.close();
     throw error;
@@ -143,14 +175,22 @@ export async function openWorkload({ name, role, start, adapt, prepare, measured
       const counts = await client.call(measured, load);
       const serverCpu = treeCpuSeconds(pid) - before;
       const seconds = (performance.now() - begin) / 1000;
-      return { cpuUs: (serverCpu * 1e6) / load.count, serverCpu, seconds, count: load.count, ...counts };
+      const { count } = load;
+      return { cpuUs: (serverCpu * 1e6) / count, jobRate: count / seconds, serverCpu, seconds, count, ...counts };
     },
     close: () => processes.close(),
   };
 }
 
+/** Returns the mean CPU time per job of a small load, with which the same server's full load is compared. */
+async function measureBaseline(setup, { load, repeats }) {
+  let cpuUs = 0;
+  for (let left = repeats; left > 0; left--) cpuUs += (await setup.measure(load)).cpuUs / repeats;
+  return { cpuUs };
+}
+
 function scenario(workload) {
-  const { name, title, systems, loads, rows = CPU_ROWS } = workload;
+  const { name, title, systems, loads, baseline, rows = CPU_ROWS } = workload;
   return {
     name,
     title: `${title}, ${rows[0].label}`,
@@ -161,9 +201,11 @@ function scenario(workload) {
       const results = await interleaveCold(bench, (system) => openWorkload(workload, system), {
         async measure(setup) {
           await setup.measure(loads.warm);
-          return setup.measure(bench.quick ? loads.quick : loads.full);
+          const small = baseline && (await measureBaseline(setup, baseline));
+          return { ...(await setup.measure(bench.quick ? loads.quick : loads.full)), small };
         },
       });
+      if (baseline !== undefined) results[baseline.name] = pick(results, 'small').trunkline;
       return rows.map(({ suffix, label, ...row }) => ({
         name: name + suffix,
         title: `${title}, ${label}`,
