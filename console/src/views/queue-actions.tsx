@@ -21,13 +21,16 @@ export function Purge({ queue }: { readonly queue: QueueRow }) {
   );
 }
 
-export function DeleteQueue({ queue: { code, name, messages, groups } }: { readonly queue: QueueRow }) {
+export function DeleteQueue({ queue }: { readonly queue: QueueRow }) {
+  const { code, name, messages, groups, deadLetterQueue, options } = queue;
+  const hasAutomatic = deadLetterQueue !== 0 && deadLetterQueue !== (options as { deadLetter: unknown }).deadLetter;
   return (
     <Action
       name="Delete queue"
       question={
         <p>
           Permanently delete {name} with {counted(messages, 'message')} and {counted(groups.length, 'group')}?
+          {hasAutomatic && ' Its dead letters are deleted too.'}
         </p>
       }
       run={async () => {

@@ -45,7 +45,7 @@ export class DeadLetterMover {
       deadCount: count,
     });
     target.publishBuffer.append(message, 0, message.length, 1, 0, {
-      needsRoom: named === 0,
+      needsRoom: named === 0 || target.lengthLimit !== undefined,
       // The attributes may have made the message larger than `maxBytes`.
       ignoresLimits: named === 0 && target.depth + target.publishBuffer.count === 0,
       assigned: () => confirm.assigned?.(),

@@ -13,7 +13,7 @@ export type { Group } from './groups/group.js';
 export type { GroupRules } from './groups/group-rules.js';
 export type { DeliveryTerms, Member, MemberPort, MemberTerms } from './groups/member.js';
 export { LazySet } from './lazy-collections.js';
-export type { Confirm, PublishRefusal } from './publish/publisher.js';
+export type { Confirm, OfferedMessages, PublishLimit, PublishRefusal } from './publish/publisher.js';
 export { SharedConfirm } from './publish/shared-confirm.js';
 export type { Queue } from './queue.js';
 export { QueueCounters } from './queue-counters.js';

@@ -5,11 +5,11 @@ import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
 import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
-import type { Confirm, PublishRefusal } from './publish/publisher.js';
+import type { Confirm, PublishLimit, PublishRefusal } from './publish/publisher.js';
 import { QueueCounters } from './queue-counters.js';
 import { QueueGroups } from './queue-groups.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
-import type { Range } from './ranges.js';
+import { type Range, Ranges } from './ranges.js';
 import { ChunkSizes } from './storage/chunk-sizes.js';
 import { ChunkSource } from './storage/chunk-source.js';
 import { Compactor } from './storage/compactor.js';
@@ -45,6 +45,7 @@ export class Queue {
   awaitsBroker = false;
   /** Set if an AMQP client has declared the queue, which then keeps failed messages only with a dead letter exchange. */
   followsRabbitMq = false;
+  lengthLimit: PublishLimit | undefined = undefined;
   readonly publishBuffer: PublishBuffer;
   readonly chunkSizes = new ChunkSizes();
   readonly chunks: ChunkSource;
@@ -429,6 +430,7 @@ export class Queue {
   purge(): number {
     const count = this.depth;
     this.noteDeleting('the queue was purged');
+    this.releaseIds(1, this.last);
     this.unwanted?.forget(1, this.last);
     this.raiseFloor(this.last, 'purged');
     for (const group of this.allGroups()) for (const member of group.members) member.purged();
@@ -443,9 +445,11 @@ export class Queue {
   /**
    * Removes one message for all consumer groups. A consumer that has already started the message can still acknowledge
    * it.
+   * @param hasMoved Whether the message lives on in another queue, and therefore keeps its ID.
    */
-  remove(sequence: number): boolean {
+  remove(sequence: number, hasMoved = false): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
+    if (!hasMoved) this.releaseIds(sequence, sequence);
     this.unwanted?.forget(sequence, sequence);
     this.removed.add(sequence, sequence);
     this.chunkSizes.free(sequence, sequence);
@@ -455,6 +459,23 @@ export class Queue {
     }
     this.changed();
     return true;
+  }
+
+  /** Frees the IDs of the stored messages in a range that an operator is about to delete. */
+  releaseIds(first: number, last: number): void {
+    const { ids } = this;
+    if (ids === undefined || ids.size === 0 || last <= this.floor) return;
+    const stored = new Ranges();
+    for (const hole of this.removed.holes(Math.max(first, this.floor + 1), last)) stored.add(hole.first, hole.last);
+    // Without `retain`, a processed message is as good as deleted, and a repeated publish must not run it again.
+    if (this.options.retain === 0)
+      for (const done of this.groupSet.settledIn([...stored])) stored.remove(done.first, done.last);
+    for (const range of stored) ids.release(range);
+  }
+
+  /** Returns the ID records that `releaseIds` has changed, for the commit that stores the deletion. */
+  takeIdChanges(): Iterable<readonly [key: string, record: Uint8Array]> {
+    return this.ids?.takeChanges() ?? [];
   }
 
   stopTimers(): void {

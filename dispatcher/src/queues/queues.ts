@@ -308,12 +308,13 @@ export class Queues implements QueueHost {
     this.log.error({ ...damage }, 'part of the store cannot be read');
   }
 
-  /** Yields the store records to write for a queue: its metadata and any changes to its list of removed messages. */
+  /** Yields the store records to write for a queue: its metadata, and the changes to its removed messages and their IDs. */
   private *recordsOf(queue: Queue): Generator<readonly [key: string, record: Uint8Array | null]> {
     const entry = this.entries.of(queue);
     if (entry === undefined) throw new TrunklineError('STATE_INVALID', 'cannot store a queue that is not registered');
     yield [queueRecord(queue.id), entry.declaration.encode(queue, entry.orphaned)];
     for (const [page, record] of queue.removed.takeChanges()) yield [removedRecord(queue.id, page), record];
+    yield* queue.takeIdChanges();
   }
 
   /**

@@ -31,7 +31,7 @@ class PublishOptions(TypedDict, total=False):
     id: str | None
     """The queue stores a message with this ID only once within its deduplication window."""
     ttl: float | None
-    """Seconds after which the message expires."""
+    """Seconds after which the message expires. It must exceed `delay`."""
     delay: float | None
     """Seconds before the message is delivered."""
 
@@ -41,6 +41,8 @@ def encode_publication(message: Publication) -> Content:
     meta = Meta(message.tag, message.key, message.attrs, message.content_type)
     meta.ttl_ms = _milliseconds("ttl", message.ttl, 0.001)
     meta.delay_ms = _milliseconds("delay", message.delay, 0)
+    if 0 < meta.ttl_ms <= meta.delay_ms:
+        raise TrunklineError("META_INVALID", "ttl must exceed delay, because both count from the publish")
     if message.id is not None:
         meta.id = check_text("id", message.id, "META_INVALID")
         if not 1 <= len(meta.id.encode("utf-16-le")) // 2 <= MAX_ID:

@@ -243,7 +243,7 @@ export class QueueAdmin {
     return (await this.call<{ purged: number }>({ do: 'purge', code })).purged;
   }
 
-  /** Deletes one message from a queue. Resolves with false if the queue has no message with this sequence. */
+  /** Deletes one message and frees its ID. Resolves with false if the queue has no message with this sequence. */
   async remove(code: number, sequence: number): Promise<boolean> {
     return (await this.call<{ removed: boolean }>({ do: 'remove', code, sequence })).removed;
   }

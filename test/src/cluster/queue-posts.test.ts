@@ -47,23 +47,17 @@ test('a post to an AMQP name never follows the code to another queue', requires(
   assert.equal((await channel.checkQueue('refunds')).messageCount, 0);
 });
 
-test('the home warns of forwarded posts and SDK publishes beyond reject-publish', requires('nats-server'), async () => {
+test('the home refuses forwarded posts and SDK publishes beyond reject-publish', requires('nats-server'), async () => {
   const listeners = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
   await using system = await ReplicatedCluster.create({ ...listeners, services: [], cluster: { home: 'a' } });
   const [home, other] = await Promise.all([system.start('a'), system.start('b')]);
   const { channel } = await system.amqp('a');
   for (const name of ['posted', 'published'])
     await channel.assertQueue(name, { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
-  assert.equal((await postToQueue(system.http('b'), '1m', 2, 'posted')).status, 201);
+  assert.equal((await postToQueue(system.http('b'), '1m', 2, 'posted')).status, 503);
   await using client = await connect(home.address, quiet);
   const { code } = (await client.queues.list()).find(({ name }) => name === 'published')!;
   await using publisher = await connectPublisher(other.address, quiet);
-  await publisher.publishMany(code, [{ body: 1 }, { body: 2 }]);
-  const warning =
-    'the queue exceeds its x-max-length of 1, because reject-publish does not refuse HTTP posts and SDK publishes: publish over AMQP, or define the queue in the configuration with maxMessages or maxBytes';
-  await home.logged(warning, 2);
-  assert.deepEqual(
-    home.logs(warning).map(({ queue, messages }) => `${queue} ${messages}`),
-    ['posted 2', 'published 2'],
-  );
+  await assert.rejects(publisher.publishMany(code, [{ body: 1 }, { body: 2 }]), { code: 'QUEUE_FULL' });
+  for (const name of ['posted', 'published']) assert.equal((await channel.checkQueue(name)).messageCount, 1);
 });

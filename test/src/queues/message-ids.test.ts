@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readQueueOptions } from '@trunkline/dispatcher/internal';
-import type { QueueMessage } from '@trunkline/subscriber/core';
+import { purgeMatching, type QueueMessage } from '@trunkline/subscriber/core';
 import { configure } from '../support/memory-dispatcher.js';
 import { DEAD, QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
@@ -10,7 +10,7 @@ async function start(options: object = {}) {
   /** Publishes one message for each ID from a new publisher. An empty ID stands for a message without an ID. */
   const publish = async (ids: readonly string[], code = QUEUE) => {
     const provider = system.provider();
-    const messages = ids.map((id) => (id === '' ? {} : { id }));
+    const messages = ids.map((id) => (id === '' ? {} : { id, key: id }));
     return settled(system, provider.publishMany(code, messages)).finally(() => provider.close());
   };
   const restart = async () => {
@@ -87,7 +87,7 @@ test('a rejected publish does not use up its ID', async () => {
   assert.deepEqual(await publish(['']), [1]);
   await restart();
   await assert.rejects(publish(['a', 'b']), { code: 'QUEUE_FULL', sequences: [2, undefined] });
-  await settled(system, system.client().queues.purge(QUEUE));
+  await settled(system, system.client().queues.remove(QUEUE, 1));
   assert.deepEqual(await publish(['a', 'b']), [2, 3]);
 });
 
@@ -171,4 +171,45 @@ test('an ID that is evicted within its window causes one warning per window, and
   await system.advance(11_000);
   await publish(['i']);
   assert.deepEqual([warnings.callCount(), failures.callCount()], [2, 0]);
+});
+
+for (const code of [QUEUE, DEAD]) {
+  test(`removing a message of queue ${code} frees only its ID`, async () => {
+    const { system, publish } = await start();
+    const client = system.client();
+    await publish(['a', 'b', '', 'c'], code);
+    await publish(['d'], code);
+    for (const sequence of [1, 3, 5]) await settled(system, client.queues.remove(code, sequence));
+    assert.deepEqual(await publish(['a', 'b', 'c', 'd', 'a'], code), [6, 2, 4, 7, 6]);
+  });
+}
+
+test('a freed ID stays free across a crash, even if an earlier message with it was evicted', async () => {
+  const { system, publish, restart, memory } = await start({ deduplication: { maxIds: 3 } });
+  await publish(['a', 'b', 'c']);
+  await publish(['d']);
+  assert.deepEqual(await publish(['a']), [5]);
+  const client = system.client();
+  for (const sequence of [5, 4]) await settled(system, client.queues.remove(QUEUE, sequence));
+  await restart();
+  assert.deepEqual(await publish(['c', 'a', 'd']), [3, 6, 7]);
+  await system.advance(11 * 60_000);
+  assert.equal(memory().ids.bytes, 0);
+});
+
+test('a purge frees the IDs of the messages that it deletes, and not those of processed ones', async () => {
+  const { system, publish, restart } = await start();
+  const client = system.client();
+  const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) =>
+    message.id === 'b' ? message.ack() : undefined,
+  );
+  await publish(['a', 'b', 'c', 'd']);
+  await settled(system, consumer.close());
+  const purge = purgeMatching(client, QUEUE, 'key == "c"');
+  for (let round = 0; round < 4; round++) await stored(system);
+  assert.equal((await purge).purged, 1);
+  assert.deepEqual(await publish(['a', 'c']), [1, 5]);
+  await settled(system, client.queues.purge(QUEUE));
+  await restart();
+  assert.deepEqual(await publish(['a', 'b', 'c', 'd']), [6, 2, 7, 8]);
 });

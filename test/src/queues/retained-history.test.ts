@@ -40,7 +40,7 @@ test('a restart does not make a publish displace more', async () => {
 
 test('a message that exceeds maxBytes displaces nothing', async () => {
   const { publish, queue } = await processed({ maxBytes: 21_500 });
-  await assert.rejects(publish(0, 30_000), { code: 'QUEUE_FULL' });
+  await assert.rejects(publish(0, 30_000), { code: 'MESSAGE_TOO_LARGE' });
   assert.equal(queue().depth, 20);
 });
 

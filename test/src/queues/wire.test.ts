@@ -77,6 +77,20 @@ test('refuses only the PUBLISH with malformed metadata and stores the others', a
   assert.equal(peer.session.credit, 4 * 1024 * 1024 - peer.session.outstanding);
 });
 
+test('refuses a PUBLISH that would expire before it is due', async () => {
+  const { made, peer } = await world();
+  // The fields 5 and 6 are `ttl_ms` and `delay_ms`.
+  for (const [index, ttl] of [11, 10, 9, 11].entries())
+    publish(peer, { number: index + 1, meta: Uint8Array.of(0x28, ttl, 0x30, 10), flags: Flag.TIMED });
+  await made.settle();
+  const refused = read(peer, 'PUBLISHED', payload.published).flatMap((answer) => answer.refused);
+  assert.deepEqual(
+    refused.flatMap(({ first, count, code }) => Array.from({ length: count }, (_, at) => `${first + at} ${code}`)),
+    ['2 META_INVALID', '3 META_INVALID'],
+  );
+  assert.equal(made.owner.queues.find(QUEUE)!.depth, 2);
+});
+
 test('an unparsable body matches no filter and does not block the group', async () => {
   const { made, peer } = await world();
   const ask = (request: number, group: string, filter: string) =>

@@ -107,8 +107,11 @@ export class ReadyMessages {
 
   private dropRange({ first, last }: Range, reason: string): number {
     const { group } = this;
-    if (reason === 'purged') group.settle(first, last);
-    else group.reject([{ first, last }], reason);
+    if (reason === 'purged') {
+      // Other groups would still receive the messages.
+      if (group.queue.groups.size === 1) group.queue.releaseIds(first, last);
+      group.settle(first, last);
+    } else group.reject([{ first, last }], reason);
     return last - first + 1;
   }
 }

@@ -1,5 +1,6 @@
 import { Fifo, MAX_DELAY, MAX_MESSAGE_ID, readU32, Timer } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
+import type { Range } from '../ranges.js';
 import { RecordReader, RecordWriter } from '../storage/record-bytes.js';
 import { metaOf } from '../storage/stored-message.js';
 import {
@@ -22,6 +23,8 @@ const FINGERPRINT_BYTES = 64;
 const PAIR_BYTES = 72;
 /** Minimum interval between the timer events that discard expired IDs, in ms. */
 const MIN_SWEEP = 1000;
+/** Replaces the ID of a removed message in its block, whose first sequence number must remain its key. */
+const RELEASED = '';
 
 /** The IDs of the messages in one commit, which share one store record. */
 export interface IdBlock {
@@ -95,6 +98,8 @@ export class MessageIds {
    * an extra commit.
    */
   private obsolete: IdBlock[] = [];
+  /** The blocks with released IDs, whose records must be written again. */
+  private readonly changed = new Set<IdBlock>();
   /** Time of the last warning about `maxIds`, on the queue's clock. */
   private warnedAt = Number.NEGATIVE_INFINITY;
   private readonly timer = new Timer({ onTimer: () => this.sweep() });
@@ -183,6 +188,7 @@ export class MessageIds {
     const { ids, sequences, fingerprints } = block;
     for (let index = 0; index < ids.length; index++) {
       const id = ids[index]!;
+      if (id === RELEASED) continue;
       this.sequences.set(id, sequences[index]!);
       if (fingerprints?.[index]) this.fingerprints.set(id, fingerprints[index]!);
       else this.fingerprints.delete(id);
@@ -193,6 +199,41 @@ export class MessageIds {
     if (this.queue.host.isRestoring) return;
     this.evict();
     if (!this.timer.active) this.arm();
+  }
+
+  /** Forgets the IDs of a range of messages, so that they can be published again. */
+  release({ first, last }: Range): void {
+    const { blocks, queue } = this;
+    const from = firstWhere(blocks.size, (index) => blocks.at(index)!.sequences.at(-1)! >= first);
+    for (let at = from; at < blocks.size && blocks.at(at)!.sequences[0]! <= last; at++) {
+      const block = blocks.at(at)!;
+      const { ids, sequences } = block;
+      let index = firstWhere(ids.length, (each) => sequences[each]! >= first);
+      for (; index < ids.length && sequences[index]! <= last; index++) {
+        const id = ids[index]!;
+        if (this.sequences.get(id) !== sequences[index]) continue;
+        this.sequences.delete(id);
+        this.fingerprints.delete(id);
+        this.erase(block, index);
+      }
+    }
+    if (this.changed.size > 0) queue.changed();
+  }
+
+  private erase(block: IdBlock, index: number): void {
+    this.queue.host.memory.ids.add(-block.ids[index]!.length);
+    block.ids[index] = RELEASED;
+    if (this.queue.durable) this.changed.add(block);
+  }
+
+  /** Returns the records of the blocks with released IDs. */
+  takeChanges(): (readonly [key: string, record: Uint8Array])[] {
+    if (this.changed.size === 0) return [];
+    // A restart would otherwise restore an evicted earlier use of a released ID.
+    for (let index = 0; index < this.forgotten; index++) this.erase(this.blocks.peek()!, index);
+    const records = [...this.changed].map((block) => [this.keyOf(block), encodeIds(block)] as const);
+    this.changed.clear();
+    return records;
   }
 
   /** Forgets the IDs that exceed the window's age or count limit. */
@@ -224,6 +265,7 @@ export class MessageIds {
     const block = this.blocks.shift()!;
     this.forgotten = 0;
     this.queue.host.memory.ids.add(-sizeOf(block));
+    this.changed.delete(block);
     this.obsolete.push(block);
   }
 
@@ -246,8 +288,12 @@ export class MessageIds {
   }
 
   private write(block: IdBlock, exists: boolean): void {
-    const { durable, host, id } = this.queue;
-    if (durable) host.record(`ids/${id}/${block.sequences[0]}`, exists ? encodeIds(block) : null);
+    const { durable, host } = this.queue;
+    if (durable) host.record(this.keyOf(block), exists ? encodeIds(block) : null);
+  }
+
+  private keyOf({ sequences }: IdBlock): string {
+    return `ids/${this.queue.id}/${sequences[0]}`;
   }
 
   stop(): void {
@@ -262,6 +308,17 @@ export class MessageIds {
     while (this.blocks.size > 0) this.dropOldest();
     this.deleteObsolete();
   }
+}
+
+/** Finds by binary search the first index below `length` that passes a test, or else returns `length`. */
+function firstWhere(length: number, passes: (index: number) => boolean): number {
+  let [low, high] = [0, length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (passes(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 const isPair = (fingerprint: Fingerprint): boolean => typeof fingerprint !== 'number';

@@ -57,7 +57,6 @@ export class PublishBuffer {
   private readonly waiting = new Fifo<{ readonly taken: number; readonly done: () => void }>();
   /** The calls that wait, in order, until a measurement shows whether the queue is full. */
   private undecided: (() => void)[] | undefined = undefined;
-  private hasUnchecked = false;
 
   constructor(private readonly queue: Queue) {}
 
@@ -96,14 +95,14 @@ export class PublishBuffer {
     confirm: Confirm,
   ): void {
     if (publisher === undefined || number > publisher.last) {
-      this.accept(publisher, buffer, start, end, count, number, confirm);
+      this.admit(publisher, buffer, start, end, count, number, confirm);
       return;
     }
     let next = number;
     let joined: Run | undefined;
     for (let at = start; at < end; at += readU32(buffer, at)) {
       const known = next > publisher.last ? undefined : publisher.find(next);
-      if (known === undefined) this.accept(publisher, buffer, at, at + readU32(buffer, at), 1, next, confirm);
+      if (known === undefined) this.admit(publisher, buffer, at, at + readU32(buffer, at), 1, next, confirm);
       else if (known === 'forgotten') this.reject(confirm, next, FORGOTTEN);
       else if (typeof known === 'number') confirm.stored(next, 1, known);
       else {
@@ -118,7 +117,6 @@ export class PublishBuffer {
    * Publishes consecutive messages without deduplication. `confirm` receives numbers starting at `number`. The caller
    * must not modify the buffer afterwards.
    * @param shared Lets an in-memory queue reference the messages instead of copying them.
-   * @param isChecked Whether the caller has applied its own length limit. See `takeUnchecked`.
    */
   append(
     buffer: Uint8Array,
@@ -128,17 +126,33 @@ export class PublishBuffer {
     number: number,
     confirm: Confirm,
     shared?: SharedMessages,
-    isChecked = false,
   ): void {
     const isWhole = shared?.length === end - start;
-    this.accept(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined, isChecked);
+    this.admit(undefined, buffer, start, end, count, number, confirm, isWhole ? shared : undefined);
   }
 
-  /** Returns whether messages without `isChecked` have been stored since the last call. */
-  takeUnchecked(): boolean {
-    const { hasUnchecked } = this;
-    this.hasUnchecked = false;
-    return hasUnchecked;
+  /** Applies the queue's `lengthLimit`, whoever has published the messages. */
+  private admit(
+    publisher: Publisher | undefined,
+    buffer: Uint8Array,
+    start: number,
+    end: number,
+    count: number,
+    number: number,
+    confirm: Confirm,
+    shared?: SharedMessages,
+  ): void {
+    const { lengthLimit } = this.queue;
+    if (lengthLimit === undefined) {
+      this.accept(publisher, buffer, start, end, count, number, confirm, shared);
+      return;
+    }
+    lengthLimit.divide(
+      { buffer, start, end, number, isKept: confirm.needsRoom === true },
+      (from, to, fitting, first) =>
+        this.accept(publisher, buffer, from, to, fitting, first, confirm, fitting === count ? shared : undefined),
+      (refused) => this.reject(confirm, refused, LENGTH_LIMIT),
+    );
   }
 
   /** Number of accepted messages that have not been stored yet. */
@@ -178,15 +192,14 @@ export class PublishBuffer {
     number: number,
     confirm: Confirm,
     shared?: SharedMessages,
-    isChecked = false,
   ): void {
     const refusal = this.undecided === undefined ? this.refusal(end - start, count, confirm) : 'undecided';
     if (refusal !== undefined && refusal !== 'undecided') {
       if (count === 1) this.reject(confirm, number, refusal);
-      else this.acceptEach(publisher, buffer, start, end, number, confirm, isChecked);
+      else this.acceptEach(publisher, buffer, start, end, number, confirm);
       return;
     }
-    const run: Run = { publisher, buffer, start, end, number, count, shared, isChecked, confirm, sequence: 0 };
+    const run: Run = { publisher, buffer, start, end, number, count, shared, confirm, sequence: 0 };
     shared?.retain();
     this.queue.host.memory.publishing.add(costOf(run));
     publisher?.added(run);
@@ -204,10 +217,10 @@ export class PublishBuffer {
   private postpone(run: Run): void {
     this.undecided ??= [];
     this.undecided.push(() => {
-      const { publisher, buffer, start, end, count, number, confirm, shared, isChecked } = run;
+      const { publisher, buffer, start, end, count, number, confirm, shared } = run;
       publisher?.settled(run);
       this.queue.host.memory.publishing.add(-costOf(run));
-      this.accept(publisher, buffer, start, end, count, number, confirm, shared, isChecked);
+      this.accept(publisher, buffer, start, end, count, number, confirm, shared);
       shared?.release();
     });
   }
@@ -250,11 +263,10 @@ export class PublishBuffer {
     end: number,
     number: number,
     confirm: Confirm,
-    isChecked: boolean,
   ): void {
     let next = number;
     for (let at = start; at < end; at += readU32(buffer, at)) {
-      this.accept(publisher, buffer, at, at + readU32(buffer, at), 1, next++, confirm, undefined, isChecked);
+      this.accept(publisher, buffer, at, at + readU32(buffer, at), 1, next++, confirm);
     }
   }
 
@@ -262,8 +274,10 @@ export class PublishBuffer {
     const { queue } = this;
     if (queue.closed) return { code: 'UNKNOWN_SERVICE', message: 'the queue was deleted', retryable: false };
     const { maxMessage, maxMessages, maxBytes, full } = queue.options;
-    if (bytes > maxMessage && count === 1) {
-      const message = `the message is ${bytes} bytes long, but the queue accepts at most ${maxMessage}`;
+    const isTooLarge = bytes > maxMessage || (bytes > maxBytes && maxBytes > 0 && confirm.ignoresLimits !== true);
+    if (isTooLarge && count === 1) {
+      const max = bytes > maxMessage ? maxMessage : `${maxBytes} in total (maxBytes)`;
+      const message = `the message is ${bytes} bytes long, but the queue accepts at most ${max}`;
       return { code: 'MESSAGE_TOO_LARGE', message, retryable: false };
     }
     if (queue.damage !== undefined) return { code: 'STORE_DAMAGED', message: queue.damage, retryable: false };
@@ -273,7 +287,7 @@ export class PublishBuffer {
     }
     // Reject a batch that is larger than the message size limit. The caller then retries each message separately, so
     // only an oversized message fails.
-    if (bytes > maxMessage) return QUEUE_FULL;
+    if (isTooLarge) return QUEUE_FULL;
     if (full === 'dropOldest' && confirm.needsRoom !== true) return undefined;
     if (this.fits(bytes, count, maxMessages, maxBytes) || confirm.ignoresLimits === true) return undefined;
     const limit = sizeLimitOf(queue.options);
@@ -390,7 +404,6 @@ export class PublishBuffer {
   stored(runs: readonly Run[]): void {
     for (const run of runs) {
       this.committingBytes -= run.end - run.start;
-      if (!run.isChecked) this.hasUnchecked = true;
       run.publisher?.settled(run);
       this.notify(run, stored, undefined);
     }
@@ -472,6 +485,11 @@ function costOf({ start, end, shared }: Run): number {
 const QUEUE_FULL: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
   message: 'the queue is full',
+  retryable: true,
+});
+const LENGTH_LIMIT: PublishRefusal = Object.freeze({
+  code: 'QUEUE_FULL',
+  message: 'the queue has reached its length limit',
   retryable: true,
 });
 const FORGOTTEN: PublishRefusal = Object.freeze({

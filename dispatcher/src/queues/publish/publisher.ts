@@ -30,6 +30,26 @@ export interface PublishRefusal {
   readonly retryable: boolean;
 }
 
+/** Consecutive messages, numbered from `number`, that a `PublishLimit` examines. */
+export interface OfferedMessages {
+  readonly buffer: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly number: number;
+  /** Whether the messages come from another queue, which keeps them if they are refused. */
+  readonly isKept: boolean;
+}
+
+/** A limit that refuses messages in addition to those in a queue's options, such as AMQP's `reject-publish`. */
+export interface PublishLimit {
+  /** Passes each run of messages that fits to `accept`, and the number of each other message to `refuse`, in order. */
+  divide(
+    messages: OfferedMessages,
+    accept: (start: number, end: number, count: number, number: number) => void,
+    refuse: (number: number) => void,
+  ): void;
+}
+
 /** Consecutive messages from one publisher that have not been stored yet. */
 export interface Run {
   readonly publisher: Publisher | undefined;
@@ -41,8 +61,6 @@ export interface Run {
   readonly count: number;
   /** Set if several queues reference these messages instead of copying them. */
   readonly shared?: SharedMessages | undefined;
-  /** See `PublishBuffer.append`. */
-  readonly isChecked?: boolean;
   confirm: Confirm;
   /** Sequence number of the first message, or 0 until one is assigned. */
   sequence: number;

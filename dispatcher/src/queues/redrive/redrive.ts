@@ -297,7 +297,7 @@ class Redrive {
       // The commit that stores the copy also removes the dead letter, so after a crash exactly one of them exists.
       assigned: () => setMoving(true),
       stored: () => {
-        if (!source.closed) source.remove(sequence);
+        if (!source.closed) source.remove(sequence, true);
         source.counters.redriven++;
         this.count(route);
         end();

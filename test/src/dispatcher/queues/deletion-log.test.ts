@@ -25,7 +25,7 @@ const nativeCases: readonly [
   [
     'maxDeliveries',
     2,
-    { maxDeliveries: 1 },
+    { maxDeliveries: 1, deadLetter: 'drop' },
     async (engine) => {
       const consumer = engine.consume('g');
       await engine.settle();

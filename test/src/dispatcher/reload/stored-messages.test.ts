@@ -176,8 +176,11 @@ test('"maxDeliveries" is refused while it would drop a message that has already 
     void message.nack({ delayMs: HOUR });
   });
   await stored(filled.system);
-  await assert.rejects(filled.reload([queue({ maxDeliveries: 1 })]), { message: /"maxDeliveries" of queue 4001/ });
-  await filled.reload([queue({ maxDeliveries: 2 })]);
+  await assert.rejects(filled.reload([queue({ maxDeliveries: 1, deadLetter: 'drop' })]), {
+    message: /"maxDeliveries" of queue 4001/,
+  });
+  await filled.reload([queue({ maxDeliveries: 2, deadLetter: 'drop' })]);
+  await filled.reload([queue({ maxDeliveries: 1 })]);
   await filled.reload([queue({ maxDeliveries: 1, deadLetter: 4002 }), queue({}, 4002)]);
 });
 

@@ -44,16 +44,22 @@ async function blocked(options: object, terms: { ttlMs?: number } = {}) {
 }
 
 for (const [before, after] of [
-  [{ maxDeliveries: 1 }, {}],
-  [{ maxDeliveries: 1 }, { maxDeliveries: 5 }],
+  [{ maxDeliveries: 1 }, { deadLetter: 'drop' }],
+  [{ maxDeliveries: 1 }, { maxDeliveries: 5, deadLetter: 'drop' }],
   [{ messageTtl: '1s' }, {}],
 ] as const) {
-  test(`without deadLetter, ${JSON.stringify(after)} delivers what ${JSON.stringify(before)} had given up`, async () => {
+  test(`without a dead letter queue, ${JSON.stringify(after)} delivers what ${JSON.stringify(before)} had given up`, async () => {
     const { work, reload } = await blocked(before);
     assert.deepEqual(await reload(after), []);
     assert.equal(await work(), 3);
   });
 }
+
+test('without deadLetter, the failed messages that were waiting go to the automatic dead letter queue', async () => {
+  const { system, work, reload } = await blocked({ maxDeliveries: 1 });
+  assert.deepEqual(await reload({ maxDeliveries: 1 }), []);
+  assert.deepEqual([await work(), system.server.owner.queues.automaticOf(1)!.queue.depth], [0, 3]);
+});
 
 test('removing deadLetter deletes messages whose own TTL has passed only with discard', async () => {
   const { system, reload, depth } = await blocked({}, { ttlMs: 1000 });

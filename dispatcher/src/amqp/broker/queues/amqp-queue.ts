@@ -48,8 +48,6 @@ export interface PublishedMessages {
   readonly count: number;
   readonly number: number;
   readonly priority: number;
-  /** Whether the messages come from a dead letter queue, which keeps them if this queue rejects them. */
-  readonly isRedriven?: boolean;
   /** Set if the messages go to several queues, which then reference the bytes instead of copying them. */
   readonly shared?: SharedMessages;
 }
@@ -374,8 +372,7 @@ export class AmqpQueue implements QueueDestination {
     }
     const priority = Math.min(messages.priority, this.args.maxPriority);
     const level = this.levels.find((known) => known.priority === priority) ?? this.addPriority(priority);
-    if (this.limit === undefined || this.limit.dropsOldest) level.publish(messages, confirm);
-    else this.limit.publish(level, messages, confirm);
+    level.publish(messages, confirm);
   }
 
   /**

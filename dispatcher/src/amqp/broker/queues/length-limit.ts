@@ -1,28 +1,21 @@
 import { readU32 } from '@trunkline/proto/internal';
-import type { Confirm, PublishRefusal } from '../../../queues/index.js';
-import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
+import type { Destination } from '../../../memory/budget.js';
+import { type Confirm, isAmqpForm, type OfferedMessages, type PublishLimit } from '../../../queues/index.js';
+import type { AmqpQueue } from './amqp-queue.js';
 import { BufferedSizes } from './buffered-sizes.js';
-import { bodySize, type PriorityLevel } from './priority-level.js';
+import { bodySize } from './priority-level.js';
 import type { QueueArguments } from './queue-arguments.js';
 import type { PrefetchLimiter } from './queue-consumer.js';
 
-const FULL: PublishRefusal = Object.freeze({
-  code: 'QUEUE_FULL',
-  message: 'the queue has reached its length limit',
-  retryable: true,
-});
-/** Minimum time between two warnings that a queue exceeds its limit, in ms. */
-const WARNING_INTERVAL = 60_000;
 const IGNORE_CONFIRM: Confirm = { stored() {}, refused() {} };
 
 /**
  * Enforces `x-max-length` and `x-max-length-bytes` for priority queues, for queues that reject publishes when full, and
  * for limits of 0. Other queues use the limits built into consumer groups.
  */
-export class LengthLimit {
+export class LengthLimit implements PublishLimit {
   readonly dropsOldest: boolean;
   private enforcing = false;
-  private warnedAt = Number.NEGATIVE_INFINITY;
   private readonly sizes = new BufferedSizes();
 
   constructor(private readonly queue: AmqpQueue) {
@@ -52,30 +45,6 @@ export class LengthLimit {
     this.enforcing = false;
   }
 
-  /** Called after messages that bypassed `publish`, such as HTTP posts, have been stored and offered to the consumers. */
-  warnIfExceeded(): void {
-    const { name, host, args, messageCount } = this.queue;
-    const { log, queues } = host.context;
-    const now = queues.clock.now();
-    const limit = now - this.warnedAt < WARNING_INTERVAL ? undefined : this.exceededLimit(messageCount);
-    if (limit === undefined) return;
-    this.warnedAt = now;
-    log.warn(
-      { queue: name, vhost: host.name, messages: messageCount },
-      `the queue exceeds its ${limit}, because ${args.overflow} does not refuse HTTP posts and SDK publishes: publish over AMQP, or define the queue in the configuration with maxMessages or maxBytes`,
-    );
-  }
-
-  /** Describes the limit that the ready messages exceed, unless the consumers have room for the excess. */
-  private exceededLimit(ready: number): string | undefined {
-    const { levels, args } = this.queue;
-    const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes } = args;
-    if (ready > maxLength && ready - this.outflow() > maxLength) return `x-max-length of ${maxLength}`;
-    if (maxLengthBytes === undefined) return undefined;
-    const bytes = levels.reduce((sum, { measuredBytes }) => sum + measuredBytes, 0);
-    return bytes > maxLengthBytes && this.outflow() === 0 ? `x-max-length-bytes of ${maxLengthBytes}` : undefined;
-  }
-
   /** Total body size of the ready messages, in bytes. */
   private get bytes(): number {
     return this.queue.levels.reduce((sum, { readyBytes }) => sum + readyBytes, 0);
@@ -103,11 +72,15 @@ export class LengthLimit {
   }
 
   /**
-   * Appends the messages that fit within the limits, and rejects the others. RabbitMQ enqueues or delivers each message
+   * Accepts the messages that fit within the limits, and rejects the others. RabbitMQ enqueues or delivers each message
    * before it checks the next one. Here messages are buffered until they are stored, so the check counts the backlog
    * that will remain once the buffered messages have been offered to the consumers.
    */
-  publish(level: PriorityLevel, messages: PublishedMessages, confirm: Confirm): void {
+  divide(
+    messages: OfferedMessages,
+    accept: (start: number, end: number, count: number, number: number) => void,
+    refuse: (number: number) => void,
+  ): void {
     const { buffer, end } = messages;
     const { queue, sizes } = this;
     const { maxLength = Number.POSITIVE_INFINITY, maxLengthBytes = Number.POSITIVE_INFINITY } = queue.args;
@@ -130,7 +103,7 @@ export class LengthLimit {
     let start = messages.start;
     let taken = 0;
     const take = (to: number) => {
-      if (taken > 0) level.publish({ ...messages, start, end: to, count: taken, number: number - taken }, confirm);
+      if (taken > 0) accept(start, to, taken, number - taken);
       taken = 0;
     };
     for (let at = start; at < end; at += readU32(buffer, at), number++) {
@@ -144,16 +117,19 @@ export class LengthLimit {
         continue;
       }
       take(at);
-      if (messages.isRedriven !== true) this.refuse(buffer, at);
-      level.queue.publishBuffer.reject(confirm, number, FULL);
+      if (!messages.isKept) this.deadLetter(buffer, at);
+      refuse(number);
     }
     take(end);
   }
 
-  private refuse(bytes: Uint8Array, at: number): void {
+  private deadLetter(bytes: Uint8Array, at: number): void {
     const { queue } = this;
     if (!queue.deadLettersOverflow) return;
-    const dead = { bytes, at, group: '', sequence: 0, count: 0, reason: 'maxlen' };
+    // Only AMQP publishers wait for memory in the destinations. The others always learn of the refusal.
+    const holdBack = (destinations: readonly Destination[]) =>
+      !isAmqpForm(bytes, at) && destinations.some((each) => each.lacksMemory(readU32(bytes, at)));
+    const dead = { bytes, at, group: '', sequence: 0, count: 0, reason: 'maxlen', holdBack };
     queue.host.context.deadLetters.send(queue, dead, IGNORE_CONFIRM);
   }
 }

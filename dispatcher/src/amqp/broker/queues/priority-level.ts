@@ -31,8 +31,6 @@ export class PriorityLevel {
   /** Applies the queue's new arguments after a policy change. */
   applyArguments(): void {
     this.applyToQueue();
-    // Earlier messages did not bypass the new limit.
-    this.queue.publishBuffer.takeUnchecked();
     this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
   }
 
@@ -41,6 +39,7 @@ export class PriorityLevel {
     const { deadLetters } = owner.host.context;
     const hasExchange = owner.args.deadLetterExchange !== undefined;
     queue.onDeadLetter = hasExchange ? (dead, confirm) => deadLetters.send(owner, dead, confirm) : undefined;
+    queue.lengthLimit = owner.limit?.dropsOldest === false ? owner.limit : undefined;
     applyEngineOptions(queue, owner.args);
   }
 
@@ -124,7 +123,7 @@ export class PriorityLevel {
 
   publish(messages: PublishedMessages, confirm: Confirm): void {
     const { buffer, start, end, count, number, shared } = messages;
-    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared, true);
+    this.queue.publishBuffer.append(buffer, start, end, count, number, confirm, shared);
   }
 }
 
@@ -172,7 +171,6 @@ class LevelRules implements GroupRules {
   checked(): void {
     const { limit } = this.owner;
     if (limit?.dropsOldest) limit.enforce();
-    else if (limit !== undefined && this.level.queue.publishBuffer.takeUnchecked()) limit.warnIfExceeded();
   }
 }
 

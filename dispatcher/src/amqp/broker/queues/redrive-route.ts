@@ -93,7 +93,7 @@ function publish(
   }
   try {
     const buffer = encode();
-    queue.publish({ buffer, start: 0, end: buffer.length, count: 1, number: 0, priority, isRedriven: true }, confirm);
+    queue.publish({ buffer, start: 0, end: buffer.length, count: 1, number: 0, priority }, confirm);
   } catch (error) {
     if (!(error instanceof AmqpError)) throw error;
     confirm.refused(0, 1, { code: 'REFUSED', message: error.message, retryable: false });
