@@ -40,7 +40,6 @@ data:
           "code": 4001,
           "name": "jobs",
           "kind": "queue",
-          "retry": { "immediateRetries": 0, "initialDelay": "5s", "maxDelay": "1h" },
           "maxDeliveries": 10,
           "deadLetter": 4002
         },

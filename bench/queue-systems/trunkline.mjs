@@ -84,7 +84,7 @@ export default {
 };
 
 function retryOptions({ attempts, delayMs, jitter }) {
-  return { maxDeliveries: attempts, retry: { immediateRetries: 0, initialDelay: `${delayMs}ms`, factor: 2, jitter } };
+  return { maxDeliveries: attempts, retry: { initialDelay: `${delayMs}ms`, factor: 2, jitter } };
 }
 
 /** Returns the codes and options of a backlog's dead letter queue and job queue. */

@@ -71,7 +71,7 @@ writeFileSync(
   JSON.stringify({
     listen: ['tcp://127.0.0.1:0'],
     // The consumer holds its messages for as long as filling the disk takes.
-    services: [{ code: CODE, kind: 'queue', ackTimeout: '1h' }],
+    services: [{ code: CODE, kind: 'queue' }],
     dataDirectory: 'data',
   }),
 );

@@ -22,8 +22,8 @@ SERVICES = [
     {"code": "2000-2999", "keep": "lastPerKey", "linger": "0s"},
     {"code": "3000-3999", "overflow": ["block"], "linger": "0s"},
     {"code": "6000-6999", "cache": "1m", "deadline": "1h", "linger": "0s"},
-    *({"code": QUEUE + offset, "kind": "queue"} for offset in range(250)),
-    {"code": IMPATIENT_QUEUE, "kind": "queue", "ackTimeout": "1s"},
+    *({"code": QUEUE + offset, "kind": "queue", "retry": "immediate"} for offset in range(250)),
+    {"code": IMPATIENT_QUEUE, "kind": "queue", "ackTimeout": "1s", "retry": "immediate"},
 ]
 
 

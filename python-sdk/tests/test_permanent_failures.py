@@ -9,7 +9,7 @@ from support import in_loop, wait_until
 import trunkline
 from trunkline import PermanentError, TrunklineError, _errors
 
-SERVICES = [{"code": 1, "kind": "queue", "deadLetter": 2}, {"code": 2, "kind": "queue"}]
+SERVICES = [{"code": 1, "kind": "queue", "deadLetter": 2, "retry": "immediate"}, {"code": 2, "kind": "queue"}]
 
 
 def summary(letters):

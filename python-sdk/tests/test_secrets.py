@@ -30,7 +30,13 @@ def test_no_attribute_at_any_depth_has_the_token(start_dispatcher, is_function):
     address = start_dispatcher(tokens=[TOKEN]).address
     with trunkline.sync.connect(address, token=functools.partial(str, TOKEN) if is_function else TOKEN) as client:
         client.provide(PLAIN)(lambda: 1)
-        objects = [client, client.request(PLAIN), client.subscribe(KEYED), client.table(KEYED), client.consumer(QUEUE, group=None)]
+        objects = [
+            client,
+            client.request(PLAIN),
+            client.subscribe(KEYED),
+            client.table(KEYED),
+            client.consumer(QUEUE, group=None),
+        ]
         texts = [repr(value) for value in reachable(*objects) if isinstance(value, str | bytes | bytearray)]
     assert repr(address) in texts
     assert [text for text in texts if TOKEN in text] == []

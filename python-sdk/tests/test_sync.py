@@ -106,7 +106,9 @@ def test_an_async_consumer_handler_is_rejected(address, n):
 def test_closing_from_another_thread_ends_loops_and_the_thread_of_the_client(address, n):
     client = sync.connect(address)
     with ThreadPoolExecutor() as pool:
-        loops = [pool.submit(list, each) for each in (client.subscribe(PLAIN + n), client.consumer(QUEUE + n, group=None))]
+        loops = [
+            pool.submit(list, each) for each in (client.subscribe(PLAIN + n), client.consumer(QUEUE + n, group=None))
+        ]
         serving = pool.submit(client.serve_forever)
         client.close()
         assert [each.result() for each in (*loops, serving)] == [[], [], None]

@@ -92,7 +92,7 @@ const healthMetrics: readonly (readonly [name: string, help: string, measure: (h
   ],
   [
     'trunkline_queue_stalled_seconds',
-    'Longest time beyond ackTimeout for which a consumer group with work has acknowledged nothing, or its oldest due message has not moved, in seconds.',
+    'Longest time for which a consumer group with work has acknowledged nothing, or its oldest due message has not moved, in seconds.',
     ({ backlogs }) => backlogs.reduce((max, { stalledMs }) => Math.max(max, Math.round(stalledMs) / 1000), 0),
   ],
   [

@@ -58,6 +58,7 @@ export const REQUIREMENTS: readonly Requirement[] = [
   row(Type.REQUEST, 'the field removals', field(payload.request, 'removals'), 'tables'),
   row(Type.REQUEST, 'the field concurrency', field(payload.request, 'concurrency'), 'recall'),
   row(Type.REQUEST, 'the field selector', field(payload.request, 'selector'), 'selector'),
+  row(Type.REQUEST, 'the field reports_ends', field(payload.request, 'reportsEnds'), 'late'),
   row(Type.FLOW, 'FLOW', always, 'flow'),
   row(Type.DETACH, 'DETACH', always, 'detach'),
   row(Type.SYNC, 'SYNC for a request', hasLine, 'callers'),

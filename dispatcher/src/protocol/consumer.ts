@@ -119,13 +119,13 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     this.member.start();
   }
 
-  recall(ranges: readonly Range[]): void {
+  recall(ranges: readonly Range[], awaitsEnd = false): void {
     const { session } = this.peer;
     if (!this.accepted || ranges.length === 0 || !session.peerHas('recall')) return;
     const { code, line } = this;
     for (let at = 0; at < ranges.length; at += MAX_RECALLED) {
       const pairs = ranges.slice(at, at + MAX_RECALLED).flatMap(({ first, last }) => [first, last]);
-      session.send({ type: Type.RECALL, code, line }, payload.recall.encode({ ranges: pairs }));
+      session.send({ type: Type.RECALL, code, line }, payload.recall.encode({ ranges: pairs, awaitsEnd }));
     }
   }
 

@@ -51,6 +51,14 @@ function unlessDefault(options: QueueOptions, name: keyof QueueOptions): unknown
   return isSameOption(options[name], queueDefaults[name]) ? undefined : options[name];
 }
 
+/** The policy of a record without `retry`. Releases before 2.0 omitted it, because it was their default. */
+const OMITTED_RETRY = { immediateRetries: 2, initialDelay: 100, factor: 2, maxDelay: 30_000, jitter: 0.2 };
+
+function withStoredRetry(options: QueueSettings): QueueSettings {
+  const { retry = OMITTED_RETRY } = options;
+  return { ...options, retry: isSameOption(retry, DEFAULTS.retry) ? DEFAULTS.retry : retry };
+}
+
 /** The result of the latest `withDefaults` call. */
 let latestOptions = DEFAULTS;
 
@@ -113,10 +121,9 @@ export class Declaration implements QueueDeclaration {
   /** Returns the constant part of the record: a JSON object without its closing brace. */
   private encodeHead(): string {
     const { code, name, amqp, options, by } = this;
-    // Omit nested options that have their default, because this record is rewritten whenever messages are deleted.
+    // Omit a default `deduplication`, because this record is rewritten whenever messages are deleted.
     const stored = {
       ...options,
-      retry: unlessDefault(options, 'retry'),
       deduplication: unlessDefault(options, 'deduplication'),
     };
     return JSON.stringify({ version: RECORD_VERSION, code, name, amqp, by, options: stored }).slice(0, -1);
@@ -135,7 +142,7 @@ export class Declaration implements QueueDeclaration {
       const outdated = stored.version < RECORD_VERSION;
       const record = outdated ? upgradeRecord(stored, Math.max(stored.last, lastStored)) : stored;
       const { code, name, amqp, by, options, last, floor, removed = [], freed = 0, orphaned } = record;
-      const declaration = new Declaration({ code, name, options, amqp }, by);
+      const declaration = new Declaration({ code, name, options: withStoredRetry(options), amqp }, by);
       return { declaration, state: { last, floor, removed, freed, ...(orphaned === true && { orphaned }) }, outdated };
     } catch (cause) {
       throw new TrunklineError('STORE_DAMAGED', 'the record of a queue cannot be read', { cause });

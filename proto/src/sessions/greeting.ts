@@ -55,6 +55,7 @@ export const FEATURES = [
   'push',
   'skip',
   'overdue',
+  'late',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

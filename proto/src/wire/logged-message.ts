@@ -7,7 +7,7 @@ import { paramsKey } from './params.js';
 /** The members that only some kinds of message have. */
 const OPTIONAL = ['snapshot', 'removed', 'final', 'deliveries', 'redelivered', 'publishedAt', 'settled'];
 /** The enumerable fields that describe the batch or the session. */
-const INTERNAL = ['batch', 'at', 'life', 'place'];
+const INTERNAL = ['batch', 'at', 'life', 'place', 'isRunning'];
 
 function attempt<Value>(read: () => Value): Value | undefined {
   try {

@@ -70,7 +70,7 @@ class QueueMessage(DeliveredMessage):
     """A message from a queue. It is redelivered unless it is acknowledged.
 
     The methods raise NOT_HELD if the message has returned to the queue or is already settled, and DISCONNECTED if the
-    session ends before the dispatcher has replied.
+    session ends before the dispatcher has replied. Only `ack` still succeeds after the acknowledgement timeout.
     """
 
     __slots__ = ("_aborted",)
@@ -133,7 +133,7 @@ async def run_handlers(source: Deliveries, handle: Callable[[Delivery], object],
                     source.conclude(delivery, None)
 
     source.table.owner.check()
-    source.is_scoped = True
+    source.is_scoped = source.has_handler = True
     workers = [asyncio.create_task(work(), name=f"trunkline-queue-{source.code}") for _ in range(source.concurrency)]
     source.workers = workers
     try:

@@ -29,7 +29,7 @@ from ._messages import After, Gap, Message
 from ._requests import Reader, RequestTable, pairs
 from ._resume_position import ResumePosition
 from ._session import Session, decode
-from ._settlements import ACK, Settlement, Settlements
+from ._settlements import ACK, ENDED, LATE_ACK, Settlement, Settlements
 from ._subscribing import HISTORY_LOST, start_after
 from ._wire import Frame, Route, Run, Type
 
@@ -65,6 +65,8 @@ class Delivery:
     published_ms: int
     is_settled: bool = False
     is_aborted: bool = False
+    # The line on which the dispatcher has recalled the message, and still accepts its acknowledgement.
+    recalled_on: Settlements | None = None
     on_abort: Callable[[], object] | None = None
 
     def abort(self) -> None:
@@ -130,6 +132,7 @@ class Deliveries(Reader):
             start=first,
             window=check_integer("window", options.get("window", max(256, self.concurrency)), 1, MAX_WINDOW),
             concurrency=self.concurrency,
+            reports_ends=True,
         )
         self._on_gap = check_listener("on_gap", options.get("on_gap"))
         self._unconfirmed = 0
@@ -140,6 +143,8 @@ class Deliveries(Reader):
         self._burst_ends_at = 0.0
         self._extension = extend_settlement("ack_timeout", options["ack_timeout"]) if "ack_timeout" in options else None
         self.is_stopping = False
+        # Whether `run` reads the messages, and calls `conclude` for each.
+        self.has_handler = False
         # The tasks that call the handler of `run`.
         self.workers: list[asyncio.Task[None]] = []
         # Whether the consumer ends as soon as the application has settled its messages.
@@ -147,6 +152,10 @@ class Deliveries(Reader):
         self._waiting: deque[Delivery] = deque()
         # Deliveries that the application has taken and that this consumer still holds, by sequence number.
         self._held: dict[int, Delivery] = {}
+        # Recalled deliveries whose key waits for the report that the application has finished with them.
+        self._overrunning: set[Delivery] = set()
+        # The arrival index up to which a single reader has finished with its deliveries, because it has asked for more.
+        self._read_past = 0
         self._settlements: Settlements | None = None
         # The dispatcher reports the publish time before the first delivery.
         self._published_ms = 0
@@ -167,6 +176,10 @@ class Deliveries(Reader):
     async def take(self, deadline: float | None = None) -> Delivery | None:
         """Waits for the next delivery. Returns `None` once the consumer has been stopped or closed."""
         self.table.owner.check()
+        if self.concurrency == 1 and self._settlements is not None:
+            self._read_past = self._settlements.begun
+            while self._overrunning:
+                self._settlements.add(ENDED, self._overrunning.pop().message.sequence)
         if monotonic() > self.turn.ends_at:
             await self.turn.next()
         while not self._waiting or self._settlements is None or self.is_stopping:
@@ -294,17 +307,25 @@ class Deliveries(Reader):
             self._settle(delivery, settlement, waiter)
             await waiter
         finally:
+            # Without a handler, a settlement is how the application finishes with a message.
+            if delivery.is_settled and not self.has_handler:
+                self._report_end(delivery)
             self._unconfirmed -= 1
             self._close_if_left()
 
     def conclude(self, delivery: Delivery, error: BaseException | None) -> None:
         """Settles a delivery whose handler has returned or raised, unless the handler has settled it."""
-        if delivery.is_settled or self.is_ended:
-            return
-        try:
-            self._settle(delivery, ACK if error is None else _failure_settlement(error), None)
-        except TrunklineError as failure:
-            log.warning("queue %d: %s", self.code, failure.message)
+        if not delivery.is_settled and not self.is_ended:
+            try:
+                self._settle(delivery, ACK if error is None else _failure_settlement(error), None)
+            except TrunklineError as failure:
+                log.warning("queue %d: %s", self.code, failure.message)
+        self._report_end(delivery)
+
+    def _report_end(self, delivery: Delivery) -> None:
+        if delivery in self._overrunning and self._settlements is not None:
+            self._overrunning.remove(delivery)
+            self._settlements.add(ENDED, delivery.message.sequence)
 
     def _settle(self, delivery: Delivery, settlement: Settlement, waiter: asyncio.Future[None] | None) -> None:
         sequence = delivery.message.sequence
@@ -312,6 +333,15 @@ class Deliveries(Reader):
             raise TrunklineError("NOT_HELD", f"message {sequence} has already been settled")
         delivery.is_settled = settlement.type != Type.EXTEND
         if self._settlements is None or self._held.get(sequence) is not delivery:
+            # Only an explicit `ack` has a waiter. A handler may return because it was aborted.
+            if (
+                settlement == ACK
+                and waiter is not None
+                and (line := delivery.recalled_on)
+                and line is self._settlements
+            ):
+                line.add(LATE_ACK, sequence, waiter)
+                return
             text = f"message {sequence} returned to the queue because its ack_timeout expired or its session ended"
             hint = "a session also ends if the event loop is blocked for longer than the dispatcher's session.patience"
             raise TrunklineError("NOT_HELD", f"{text} ({hint})")
@@ -333,6 +363,8 @@ class Deliveries(Reader):
         for delivery in self._held.values():
             delivery.abort()
         self._held.clear()
+        self._overrunning.clear()
+        self._read_past = 0
         self._owes_idle_report = False
         if self._settlements is not None:
             self._settlements.close()
@@ -379,7 +411,7 @@ class Deliveries(Reader):
             settlements.received += 1
             if message._has(REDELIVERED) and message.sequence in self._held:
                 # The new delivery replaces one that a handler may still be processing (M-111).
-                self._held.pop(message.sequence).abort()
+                self._take_back(message.sequence)
             if self._position is not None and not self._position.receive(message):
                 settlements.add(ACK, message.sequence)
             else:
@@ -393,7 +425,7 @@ class Deliveries(Reader):
         elif frame.type == Type.SETTLED and (settled := decode(payloads.Settled, frame)):
             self._on_settled(settled)
         elif frame.type == Type.RECALL and (recall := decode(payloads.Recall, frame)):
-            self._on_recall(pairs(recall.ranges))
+            self._on_recall(pairs(recall.ranges), recall.awaits_end)
             if recall.hand_back and self._waiting:
                 self._hand_back()
             self._report_idle()
@@ -413,7 +445,12 @@ class Deliveries(Reader):
         if self._settlements is not None:
             self._settlements.on_settled(settled)
 
-    def _on_recall(self, ranges: list[tuple[int, int]]) -> None:
+    def _take_back(self, sequence: int) -> None:
+        delivery = self._held.pop(sequence)
+        delivery.recalled_on = self._settlements
+        delivery.abort()
+
+    def _on_recall(self, ranges: list[tuple[int, int]], awaits_end: bool) -> None:
         def is_recalled(delivery: Delivery) -> bool:
             return any(first <= delivery.message.sequence <= last for first, last in ranges)
 
@@ -422,6 +459,18 @@ class Deliveries(Reader):
             self._position.reopen(ranges, self._request.window, held)
         self.table.flow.release(self.backlog, sum(each.size for each in self._waiting if is_recalled(each)))
         self._waiting = deque(each for each in self._waiting if not is_recalled(each))
-        for delivery in list(filter(is_recalled, self._held.values())):
-            self._held.pop(delivery.message.sequence).abort()
+        taken = list(filter(is_recalled, self._held.values()))
+        for delivery in taken:
+            self._take_back(delivery.message.sequence)
+        if awaits_end:
+            self._await_ends(ranges, [each for each in taken if each.index > self._read_past])
         self._owes_idle_report |= bool(ranges)
+
+    def _await_ends(self, ranges: list[tuple[int, int]], running: list[Delivery]) -> None:
+        """Frees the keys of the recalled messages on which the application is not working."""
+        self._overrunning.update(running)
+        busy = {each.message.sequence for each in running}
+        for first, last in ranges:
+            for sequence in range(first, min(last, first + self._request.window) + 1):
+                if sequence not in busy and self._settlements is not None:
+                    self._settlements.add(ENDED, sequence)

@@ -92,6 +92,7 @@ class Request(Payload):
     next_run: bool = False
     refetch: bool = False
     stream: bytes = b""
+    reports_ends: bool = False
 
 
 @dataclass
@@ -229,12 +230,15 @@ class Settle(Payload):
     reports_idle: bool = False
     idle: int = 0
     permanent: bool = False
+    late: bool = False
+    ended: bool = False
 
 
 @dataclass
 class Recall(Payload):
     ranges: list[int] = field(default_factory=list)
     hand_back: bool = False
+    awaits_end: bool = False
 
 
 @dataclass

@@ -22,9 +22,13 @@ class Settlement(NamedTuple):
     stop: bool = False
     idle: int = 0
     permanent: bool = False
+    late: bool = False
+    ended: bool = False
 
 
 ACK = Settlement(Type.ACK)
+LATE_ACK = Settlement(Type.ACK, late=True)
+ENDED = Settlement(Type.EXTEND, ended=True)
 
 
 @dataclass
@@ -94,12 +98,12 @@ class Settlements:
             calls = [_Call(Settlement(Type.EXTEND))]
         self._reported = self.begun
         for call in calls:
-            kind, delay_ms, reason, hand_back, stop, idle, permanent = call.settlement
+            kind, delay_ms, reason, hand_back, stop, idle, permanent, late, ended = call.settlement
             settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
             settle.immediate = kind == Type.NACK and delay_ms == 0
             settle.hand_back, settle.stop = hand_back, stop
             settle.reports_idle, settle.idle = True, idle
-            settle.permanent = permanent
+            settle.permanent, settle.late, settle.ended = permanent, late, ended
             # A message that has timed out before it is handed back is no failure.
             if call.waiters or hand_back:
                 settle.call = self._last_call = self._last_call % MAX_U32 + 1

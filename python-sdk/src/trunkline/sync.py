@@ -167,7 +167,7 @@ class QueueMessage(DeliveredMessage):
     """A message from a queue. It is redelivered unless it is acknowledged.
 
     The methods raise NOT_HELD if the message has returned to the queue or is already settled, and DISCONNECTED if the
-    session ends before the dispatcher has replied.
+    session ends before the dispatcher has replied. Only `ack` still succeeds after the acknowledgement timeout.
     """
 
     __slots__ = ("_aborted", "_loop")
@@ -238,6 +238,7 @@ class Consumer:
                 with contextlib.suppress(LoopStoppedError):
                     loop.wait(lambda: run_handlers(source, handle, in_loop=False))
                 return
+            source.has_handler = True
             while (delivery := self._take()) is not None:
                 try:
                     handle(delivery)

@@ -58,7 +58,7 @@ export class ConsumerTable {
     const after = entry.consumer.resumeAfter();
     const again = { from: payload.StartFrom.AFTER, sequence: after ?? 0, epoch: entry.consumer.epoch };
     const start = after === undefined ? fields.start : again;
-    const request = { request: entry.request, group, filter, window, concurrency, start };
+    const request = { request: entry.request, group, filter, window, concurrency, start, reportsEnds: true };
     const bytes = payload.request.encode(request);
     const length = HEADER_BYTES + bytes.length;
     if (length > session.peerMaxMessage) {

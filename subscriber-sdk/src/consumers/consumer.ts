@@ -95,6 +95,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly waiting = new Fifo<QueueMessage>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   private readonly unsettled = new Set<QueueMessage>();
+  /** Recalled messages whose key waits for the report that their handler has ended. */
+  private readonly overrunning = new Set<QueueMessage>();
   private readonly progress: ConsumerProgress = { begun: 0, received: 0 };
   private readonly settlements: Settlements;
   /** Pending `accepted` calls. */
@@ -176,6 +178,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal */
   ack(message: QueueMessage): Promise<void> {
     this.finishIteration(message);
+    if (message.life === -this.life) return this.settlements.ackLate(message.sequence);
     if (!this.holds(message)) return Promise.reject(this.notHeldError(message));
     this.resumePosition?.acknowledged(message.sequence);
     this.release(message);
@@ -202,7 +205,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   signalOf(message: QueueMessage): AbortSignal {
     const controller = this.controllers.get(message) ?? new AbortController();
     this.controllers.set(message, controller);
-    if (message.life === 0 || (!message.settled && !this.holds(message))) this.abort(message);
+    if (message.life < 0 || (!message.settled && !this.holds(message))) this.abort(message);
     return controller.signal;
   }
 
@@ -225,7 +228,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   private notHeldError({ sequence, life }: QueueMessage): TrunklineError {
-    const reason = life === 0 ? 'exceeded the acknowledgement timeout' : 'was delivered in a session that has ended';
+    const reason = life < 0 ? 'exceeded the acknowledgement timeout' : 'was delivered in a session that has ended';
     return notHeld(sequence, `${reason} and will be redelivered`);
   }
 
@@ -269,7 +272,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     if (message.settled) return;
     message.settled = true;
     if (!this.holds(message)) {
-      if (message.life === 0) this.warnOfTimeout(message);
+      if (message.life < 0) this.warnOfTimeout(message);
       else this.warnOfLostSession(message);
       return;
     }
@@ -360,22 +363,29 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     this.begin(message);
     this.running++;
+    message.isRunning = true;
     pending.then(
       () => {
         if (auto) this.settleFor(message, undefined);
-        this.handlerEnded();
+        this.handlerEnded(message);
       },
       (error: unknown) => {
         this.handlerFailed(message, error);
-        this.handlerEnded();
+        this.handlerEnded(message);
       },
     );
   }
 
-  private handlerEnded(): void {
+  private handlerEnded(message: QueueMessage): void {
     this.running--;
+    this.reportEnd(message);
     this.checkFinished();
     this.drain();
+  }
+
+  private reportEnd(message: QueueMessage): void {
+    message.isRunning = false;
+    if (this.overrunning.size > 0 && this.overrunning.delete(message)) this.settlements.reportEnd(message.sequence);
   }
 
   private handlerFailed(message: QueueMessage, error: unknown): void {
@@ -417,6 +427,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
         const readable = message.meta !== undefined;
         this.begin(message);
         if (readable) this.iterated = message;
+        message.isRunning = readable;
         return readable;
       } catch (error) {
         this.handlerFailed(message, error);
@@ -426,6 +437,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     done: (message, left) => {
       if (this.fields.auto)
         this.settleFor(message, left ? new TrunklineError('ABORTED', 'the for-await loop exited') : undefined);
+      this.reportEnd(message);
       this.finishIteration(message);
     },
     leave: () => {
@@ -459,16 +471,13 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.waiting.push(message);
   }
 
-  /**
-   * Invalidates an in-flight message that has been redelivered, so that a late acknowledgement of the old delivery has
-   * no effect.
-   */
+  /** Takes back an in-flight message that has been redelivered, so that its outcome does not settle the new delivery. */
   private replace(sequence: number): void {
     for (const message of this.unsettled) if (message.sequence === sequence) this.takeBack(message);
   }
 
   private takeBack(message: QueueMessage): void {
-    message.life = 0;
+    message.life = -this.life;
     this.release(message);
     this.abort(message);
   }
@@ -479,7 +488,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
    * for a purge, a removal, a pause or its own shutdown.
    * @internal
    */
-  recalled({ ranges, handBack }: payload.Recall): void {
+  recalled({ ranges, handBack, awaitsEnd }: payload.Recall): void {
     if (handBack && this.waiting.size > 0) this.handBack(false);
     if (this.resumePosition !== undefined && ranges.length > 0) {
       const held = new Set([...this.waiting.values(), ...this.unsettled].map(({ sequence }) => sequence));
@@ -496,9 +505,24 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       this.target?.share.consume(message.length);
       return false;
     });
-    for (const message of this.unsettled) if (isRecalled(message)) this.takeBack(message);
+    const taken = [...this.unsettled].filter(isRecalled);
+    const running = awaitsEnd ? taken.filter(({ isRunning }) => isRunning) : [];
+    for (const message of running) this.overrunning.add(message);
+    // A listener of an earlier signal may have settled the message or closed the consumer.
+    for (const message of taken) if (this.unsettled.has(message)) this.takeBack(message);
+    if (awaitsEnd) this.reportEnds(ranges, new Set(running.map(({ sequence }) => sequence)));
     this.owesIdleReport ||= ranges.length > 0;
     this.reportIdle();
+  }
+
+  /** Frees the keys of the recalled messages on which no handler is working. */
+  private reportEnds(ranges: readonly number[], running: ReadonlySet<number>): void {
+    for (let index = 0; index + 1 < ranges.length; index += 2) {
+      const last = Math.min(ranges[index + 1]!, ranges[index]! + this.fields.window);
+      for (let sequence = ranges[index]!; sequence <= last; sequence++) {
+        if (!running.has(sequence)) this.settlements.reportEnd(sequence);
+      }
+    }
   }
 
   /** Returns the buffered messages to the group. */
@@ -580,6 +604,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     // A listener may close the consumer, so it must not run in the middle of this change of state.
     for (const message of this.unsettled) void Promise.resolve().then(() => this.abort(message));
     this.unsettled.clear();
+    this.overrunning.clear();
     this.owesIdleReport = false;
     this.settlements.lost();
     this.checkFinished();

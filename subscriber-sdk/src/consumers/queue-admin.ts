@@ -27,23 +27,23 @@ export interface QueueOptions {
   readonly full?: 'dropOldest' | 'refuse';
   /**
    * Time that a handler has to acknowledge a message before it is redelivered. `"0s"` disables the timeout. Default:
-   * `"30s"`.
+   * `"30m"`.
    */
   readonly ackTimeout?: string;
   /**
-   * When a message is redelivered after a failed delivery: `"immediate"`, or with exponential backoff. Default: two
-   * immediate retries, then delays from 100 ms to 30 s.
+   * When a message is redelivered after a failed delivery: `"immediate"`, or with exponential backoff. Default: delays
+   * that double from 5 seconds to 1 hour.
    */
   readonly retry?:
     | 'immediate'
     | {
-        /** Number of retries that have no delay. Default: 2. */
+        /** Number of retries that have no delay. Default: 0. */
         readonly immediateRetries?: number;
-        /** Delay before the first delayed retry. Default: `"100ms"`. */
+        /** Delay before the first delayed retry. Default: `"5s"`, or `maxDelay` if that is shorter. */
         readonly initialDelay?: string;
         /** Factor by which each further delay grows, from 1 to 100. Default: 2. */
         readonly factor?: number;
-        /** Longest delay. Default: `"30s"`, or `initialDelay` if that is longer. */
+        /** Longest delay. Default: `"1h"`, or `initialDelay` if that is longer. */
         readonly maxDelay?: string;
         /** Fraction by which the delays of different messages vary, from 0 to 1. Default: 0.2. */
         readonly jitter?: number;
@@ -179,7 +179,8 @@ type AdminRequest = (code: number, options: Lenient<RequestOptions>) => Promise<
  * resolves once the change is stored.
  *
  * Every method can reject with a TrunklineError: UNKNOWN_SERVICE, PARAMS_INVALID, OPTION_INVALID, STORE_FULL,
- * STORE_FAILED, TIMEOUT or CLOSED.
+ * STORE_FAILED, TIMEOUT or CLOSED. `purge`, `remove`, `redeliver`, `delete` and `deleteGroup` are not resent after a
+ * reconnect. They reject with DISCONNECTED, and may have taken effect.
  */
 export class QueueAdmin {
   /** @internal Use `client.queues` instead of creating an instance. */

@@ -33,6 +33,9 @@ export class QueueMessage extends DataMessage {
   /** Whether the message has been acknowledged or rejected, explicitly or automatically. */
   settled = false;
 
+  /** @internal Whether an asynchronous handler or the body of a loop is working on the message. */
+  isRunning = false;
+
   /** Time at which the queue stored the message, in milliseconds since the Unix epoch by the dispatcher's clock. */
   readonly publishedAt: number;
 
@@ -43,7 +46,7 @@ export class QueueMessage extends DataMessage {
   /** @internal */
   constructor(
     consumer: Consumer,
-    /** @internal Identifies the session that delivered the message. 0 if the dispatcher has recalled the message. */
+    /** @internal Identifies the session that delivered the message. Negated if the dispatcher has recalled the message. */
     public life: number,
     /** @internal 1-based index of the message among those delivered to the consumer in this session. */
     readonly place: number,
@@ -87,7 +90,8 @@ export class QueueMessage extends DataMessage {
   /**
    * Acknowledges the message. Resolves when the acknowledgement is stored, after which the message is never
    * redelivered. Awaiting `ack`, `nack` or `extend` is optional, but otherwise a failure goes unnoticed.
-   * @throws TrunklineError NOT_HELD if the call is too late or the message is already settled, DISCONNECTED if the
+   * It also counts after the acknowledgement timeout, although another attempt may have started by then.
+   * @throws TrunklineError NOT_HELD if the message is already settled or its session has ended, DISCONNECTED if the
    * session or the consumer ended before the reply. In both cases the message may be redelivered.
    */
   ack(): Promise<void> {

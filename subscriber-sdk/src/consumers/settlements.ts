@@ -25,9 +25,13 @@ interface SettleOptions {
   readonly permanent?: boolean;
   readonly handBack?: boolean;
   readonly stop?: boolean;
+  readonly late?: boolean;
+  readonly ended?: boolean;
 }
 
 const ACK: SettleOptions = { type: Type.ACK, delayMs: 0, reason: '' };
+const LATE_ACK: SettleOptions = { ...ACK, late: true };
+const ENDED: SettleOptions = { type: Type.EXTEND, delayMs: 0, reason: '', ended: true };
 const IGNORED: SettleWaiter = { sequence: 0, resolve() {}, reject() {} };
 
 /** An ACK, NACK or EXTEND message that is being assembled. */
@@ -82,6 +86,16 @@ export class Settlements implements Flushable {
 
   ack(sequence: number): Promise<void> {
     return this.wait(ACK, sequence);
+  }
+
+  /** Acknowledges a recalled message, without affecting a newer delivery of it. */
+  ackLate(sequence: number): Promise<void> {
+    return this.wait(LATE_ACK, sequence);
+  }
+
+  /** Reports that no handler works on a recalled message. */
+  reportEnd(sequence: number): void {
+    this.add(ENDED, sequence);
   }
 
   nack(sequence: number, delayMs: number | undefined, reason: string, permanent = false): Promise<void> {
@@ -193,6 +207,8 @@ export class Settlements implements Flushable {
         stop,
         reportsIdle: true,
         permanent,
+        late: terms.late === true,
+        ended: terms.ended === true,
       });
       session.send({ type, code: this.code, line }, bytes);
     }
@@ -236,7 +252,9 @@ function sameOptions(one: SettleOptions, other: SettleOptions): boolean {
     one.delayMs === other.delayMs &&
     one.reason === other.reason &&
     one.permanent === other.permanent &&
-    one.handBack === other.handBack
+    one.handBack === other.handBack &&
+    one.late === other.late &&
+    one.ended === other.ended
   );
 }
 

@@ -3,11 +3,12 @@ import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { startDaemon } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { until } from '../support/wait.js';
 
 const services = [
-  { code: 4001, kind: 'queue', storage: 'memory', retain: '1h' },
-  { code: 4002, kind: 'queue', storage: 'memory', retain: '1h', ackTimeout: '300ms' },
+  { code: 4001, kind: 'queue', storage: 'memory', retain: '1h', retry: QUICK_RETRY },
+  { code: 4002, kind: 'queue', storage: 'memory', retain: '1h', ackTimeout: '300ms', retry: QUICK_RETRY },
 ];
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 const NOWHERE = 'tcp://127.0.0.1:1';

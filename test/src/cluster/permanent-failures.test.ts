@@ -10,11 +10,12 @@ import { connect, PermanentError } from '@trunkline/subscriber';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { NatsServer } from '../support/nats-server.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { pythonTool, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 const named = [
-  { code: 1, kind: 'queue', maxDeliveries: 3, deadLetter: 2 },
+  { code: 1, kind: 'queue', maxDeliveries: 3, retry: QUICK_RETRY, deadLetter: 2 },
   { code: 2, kind: 'queue' },
 ];
 

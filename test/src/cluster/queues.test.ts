@@ -7,13 +7,14 @@ import type { QueueMessage } from '@trunkline/subscriber';
 import { BASE, MinimalConsumer, MinimalPublisher } from '../conformance/minimal-clients.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { flowing, LIMIT, ProcessCluster, staleOf } from '../support/process-cluster.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { watch } from '../support/watch.js';
 
 const numbers = (count: number, first = 1) => Array.from({ length: count }, (_, index) => first + index);
 const bodies = (count: number, first = 1) => numbers(count, first).map((body) => ({ body }));
-const queue = (code: number, more: object = {}) => ({ code, kind: 'queue' as const, ...more });
+const queue = (code: number, more: object = {}) => ({ code, kind: 'queue' as const, retry: QUICK_RETRY, ...more });
 
 test('queues keep their guarantees when used through other nodes', requires('nats-server'), async (t) => {
   const services = [

@@ -5,6 +5,7 @@ import { connect } from '@trunkline/subscriber';
 import { REQUIREMENTS } from '../../../dispatcher/dist/peers/required-features.js';
 import { startDaemon } from '../support/cli-daemon.js';
 import { quiet } from '../support/in-process-daemon.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { until } from '../support/wait.js';
 import {
   BASE,
@@ -26,8 +27,8 @@ const services = [
   { code: RING, keep: { ring: 10 } },
   { code: CALL },
   { code: DECLARED_CALL, serves: 'calls', deadline: '1m' },
-  { code: JOBS, kind: 'queue', storage: 'disk' },
-  { code: TIMED_JOBS, kind: 'queue', storage: 'disk', ackTimeout: '200ms', maxDeliveries: 1000 },
+  { code: JOBS, kind: 'queue', storage: 'disk', retry: QUICK_RETRY },
+  { code: TIMED_JOBS, kind: 'queue', storage: 'disk', ackTimeout: '200ms', retry: QUICK_RETRY, maxDeliveries: 1000 },
 ];
 
 async function start(t: TestContext) {
@@ -218,6 +219,7 @@ const uses: [what: string, feature: string, header: Header, body?: Uint8Array][]
   ['the field removals', 'tables', ...request({ removals: true })],
   ['the field concurrency', 'recall', ...request({ window: 8, concurrency: 1 }, JOBS)],
   ['the field selector', 'selector', ...request({ window: 8, selector: 'true' }, JOBS)],
+  ['the field reports_ends', 'late', ...request({ window: 8, reportsEnds: true }, JOBS)],
   ['FLOW', 'flow', { type: 55, code: STREAM }, encode('Flow', { request: 1 })],
   ['DETACH', 'detach', { type: 61, code: CALL, line: 1 }],
   ['SYNC for a request', 'callers', { type: 43, code: CALL, line: 1 }],

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { startPrometheus } from './prometheus.js';
@@ -27,7 +28,7 @@ test('alerts fire for a hung worker, a nearly full queue and a missing consumer,
     scheduled: {},
   };
   const services = Object.entries(queues).map(([name, options], index) => ({
-    ...{ code: index + 1, name, kind: 'queue', storage: 'memory', ackTimeout: '0s' },
+    ...{ code: index + 1, name, kind: 'queue', storage: 'memory', ackTimeout: '0s', retry: QUICK_RETRY },
     ...options,
   }));
   const [hung, full, alone, busy, paused, scheduled] = [1, 2, 3, 4, 5, 6] as const;

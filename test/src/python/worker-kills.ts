@@ -3,6 +3,7 @@ import type { TestContext } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { connect as connectClient } from '@trunkline/subscriber';
 import { startDaemon } from '../support/cli-daemon.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { pythonTool } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { FROM_SOURCE, start } from './programs.js';
@@ -32,7 +33,7 @@ with trunkline.sync.connect(sys.argv[1]) as client:
 export async function consumeThroughKills(t: TestContext, kills: number, blockSeconds: number): Promise<void> {
   const daemon = await startDaemon(t, {
     dataDirectory: 'data',
-    services: [{ code: QUEUE, kind: 'queue' }],
+    services: [{ code: QUEUE, kind: 'queue', retry: QUICK_RETRY }],
     // A worker that sent no heartbeats during a long job would lose its session.
     session: { patience: '10s' },
   });

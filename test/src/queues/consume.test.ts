@@ -76,10 +76,9 @@ test('supports ack, nack and extend, and fails only the call that is late or rep
   await settled(system, four!.extend({ timeMs: 60_000 }));
   await system.advance(600);
   assert.deepEqual(texts(seen.splice(0)), ['m5:2']);
-  await assert.rejects(
-    settled(system, five!.ack()).then(() => settled(system, five!.ack())),
-    { code: 'NOT_HELD' },
-  );
+  await assert.rejects(five!.extend(), { code: 'NOT_HELD' });
+  await settled(system, five!.ack());
+  await assert.rejects(five!.ack(), { code: 'NOT_HELD' });
   await system.advance(1500);
   assert.deepEqual(texts(seen.splice(0)).sort(), ['m2:3', 'm3:2']);
   await settled(system, four!.ack());

@@ -231,13 +231,13 @@ test('a consumer without a group does not repeat a finished job that is held dur
   assert.equal(started(), 'b1 a1 a2 b1');
 });
 
-test('a consumer without a group runs a job again if its acknowledgement crosses the redelivery, and then moves on', async () => {
+test('a consumer without a group moves on if its acknowledgement crosses the redelivery', async () => {
   const { publish, system, start, restart, privateGroup } = await startLoner({ order: 'key' });
   await publish('a1 a2');
   const { started, ack, last } = await start();
   const late = last('a1').ack();
   privateGroup().redeliver();
-  await assert.rejects(settled(system, late), { code: 'NOT_HELD' });
+  await settled(system, late);
   assert.equal(started(), 'a1 a1');
   await ack('a1');
   await ack('a2');

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEAD } from '../support/memory-queue-system.js';
 import { items, member, QUEUE, startQueueSystem } from '../support/queue-clients.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 
 for (const [maxDeliveries, jobs, workers] of [
   [3, 5, 1],
@@ -43,7 +44,9 @@ test('the jobs of a single crash are retried together', async () => {
 for (const isLongJobFirst of [true, false]) {
   const title = isLongJobFirst ? 'wait for a long job' : 'hold up the jobs';
   test(`a last attempt after crashes does not ${title} of another queue in its process`, async () => {
-    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
+    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [
+      { code: 4003, kind: 'queue', retry: QUICK_RETRY },
+    ]);
     const provider = system.provider();
     void provider.publish(4003, 'report');
     await items(system, provider, 2);
@@ -109,7 +112,9 @@ for (const variant of [
 
 for (const maxDeliveries of [1, 3]) {
   test(`later jobs do not wait for a long job after shared crashes (${maxDeliveries} deliveries)`, async () => {
-    const system = await startQueueSystem({ maxDeliveries, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
+    const system = await startQueueSystem({ maxDeliveries, deadLetter: DEAD }, [
+      { code: 4003, kind: 'queue', retry: QUICK_RETRY },
+    ]);
     const provider = system.provider();
     void provider.publish(4003, 'report');
     await items(system, provider, 1);
@@ -130,7 +135,9 @@ for (const maxDeliveries of [1, 3]) {
 
 for (const hasLongJob of [false, true]) {
   test(`later jobs run beside the repetition of a last attempt, on ${hasLongJob ? 'a busy' : 'an idle'} worker`, async () => {
-    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [{ code: 4003, kind: 'queue' }]);
+    const system = await startQueueSystem({ maxDeliveries: 3, deadLetter: DEAD }, [
+      { code: 4003, kind: 'queue', retry: QUICK_RETRY },
+    ]);
     const provider = system.provider();
     void provider.publish(4003, 'report');
     await items(system, provider, 1);

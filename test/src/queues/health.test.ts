@@ -116,9 +116,9 @@ test('rejected jobs that are finished raise nothing in an idle queue with schedu
   assert.doesNotMatch((await after(7)).join(), /stuck/);
 });
 
-test('a long backlog that moves raises nothing, and neither does a job within its ackTimeout', async () => {
-  for (const duration of [MINUTE, 9 * MINUTE]) {
-    const { system, client, publish, after } = await start({ ackTimeout: `${2 * duration}ms` });
+test('a long backlog that moves raises nothing, and neither does a job of a few minutes', async () => {
+  for (const duration of [MINUTE, 4 * MINUTE]) {
+    const { system, client, publish, after } = await start();
     client.consume(QUEUE, { group: 'g' }, () => system.sleep(duration));
     assert.deepEqual(await after(8, () => publish(5)), []);
   }
@@ -134,6 +134,17 @@ test('a growing backlog without a consumer is a warning, with or without a group
     assert.deepEqual(await after(2, () => publish(2)), [`${who}, 6 messages waiting and the backlog is growing`]);
     client.consume(QUEUE, { group: 'g' }, () => {});
     assert.deepEqual(await after(1), []);
+  }
+});
+
+test('a hung job is reported after five minutes, whatever the ackTimeout', async () => {
+  for (const options of [{}, { ackTimeout: '12h' }]) {
+    const { client, publish, warnings, after } = await start(options);
+    client.consume(QUEUE, { group: 'g' }, hang);
+    await publish(1);
+    await warnings();
+    assert.deepEqual(await after(4), []);
+    assert.deepEqual(await after(2), ['group g is stuck at message 1, with 1 unacknowledged and 0 waiting']);
   }
 });
 

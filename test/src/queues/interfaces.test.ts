@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Client } from '@trunkline/subscriber';
 import type { GetMessage } from 'amqplib';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { until } from '../support/wait.js';
 import { type PublishOptions, type QueueInterface, type SharedQueue, type Site, startSite } from './interfaces.js';
 
@@ -170,7 +171,7 @@ test('a queue behaves the same for every pair of publishing and consuming interf
   const services = rows.flatMap(([, { options }], row) =>
     pairs.flatMap((_, pair) => {
       const code = codeOf(row, pair);
-      return [service(code, { deadLetter: code + 1, ...options }), service(code + 1)];
+      return [service(code, { deadLetter: code + 1, retry: QUICK_RETRY, ...options }), service(code + 1)];
     }),
   );
   const { interfaces, client } = await startSite(t, services);

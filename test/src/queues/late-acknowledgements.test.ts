@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import type { QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, startQueueSystem, stored } from '../support/memory-queue-system.js';
 
-test('a late ack, nack or throw for a timed-out delivery does not affect the redelivery', async () => {
-  for (const way of ['ack', 'nack', 'throw'] as const) {
+test('a late return, nack or throw for a timed-out delivery does not affect the redelivery', async () => {
+  for (const way of ['return', 'nack', 'throw'] as const) {
     const system = await startQueueSystem({ ackTimeout: '1s', maxDeliveries: 3, retry: 'immediate' });
     const got: QueueMessage[] = [];
     const ends: ((error?: Error) => void)[] = [];
@@ -19,7 +19,7 @@ test('a late ack, nack or throw for a timed-out delivery does not affect the red
     assert.equal(got.length, 1, 'the handler is still busy');
     if (way === 'throw') ends[0]!(new Error('late'));
     else {
-      await assert.rejects(settled(system, got[0]![way]()), { code: 'NOT_HELD' });
+      if (way === 'nack') await assert.rejects(settled(system, got[0]!.nack()), { code: 'NOT_HELD' });
       ends[0]!();
     }
     await system.advance(10);

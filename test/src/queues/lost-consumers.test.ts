@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { items, member, numbers, settled, startQueueSystem, stored } from '../support/queue-clients.js';
 
 test('delivers to connected members, and an unresponsive member holds at most its window until it times out', async () => {
-  const system = await startQueueSystem();
+  const system = await startQueueSystem({ ackTimeout: '30s' });
   const provider = system.provider();
   const group = [
     await member(system, { window: 5 }),

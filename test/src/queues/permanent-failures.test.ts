@@ -4,10 +4,11 @@ import { silentLog } from '@trunkline/proto/internal';
 import { Client, type ConsumeOptions, PermanentError, type QueueHandler } from '@trunkline/subscriber/core';
 import { DEAD, events, QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { MemorySystem } from '../support/memory-system.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 
 async function start(queue: object = { deadLetter: DEAD }, dead: object = {}) {
   const services = [
-    { code: QUEUE, kind: 'queue', ...queue },
+    { code: QUEUE, kind: 'queue', retry: QUICK_RETRY, ...queue },
     { code: DEAD, kind: 'queue', ...dead },
   ];
   const system = await MemorySystem.start(services, { dataDirectory: '/data' });

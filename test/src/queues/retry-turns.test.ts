@@ -6,6 +6,7 @@ import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Client } from '@trunkline/subscriber/core';
 import { QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { FRONT } from '../support/memory-system.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { repeated, startTenants } from './tenants.js';
 
 const RETRY = { retry: { initialDelay: '10ms', maxDelay: '200ms' } };
@@ -98,7 +99,7 @@ for (const waits of [false, true]) {
 
 test('the advice for failing jobs names the order per key, unless the queue has it', async () => {
   for (const options of [{}, { order: 'key' }]) {
-    const { system, publish, ask } = await startTenants(options);
+    const { system, publish, ask } = await startTenants({ retry: QUICK_RETRY, ...options });
     await publish('a1');
     const consumer = system.client().consume(QUEUE, { group: 'g' }, () => assert.fail());
     consumer.on('error', () => {});

@@ -31,20 +31,25 @@ async function start(queue: object, handle: (message: QueueMessage) => unknown, 
 
 const steady = { retry: { immediateRetries: 1, initialDelay: '200ms', factor: 3, maxDelay: '1s', jitter: 0 } };
 
-test('the default policy retries twice immediately, and then backs off from 100 ms to 30 s with jitter', () => {
+test('the default policy backs off from 5 s to 1 h with jitter', () => {
   const { retry } = readQueueOptions({});
   const rangeOf = (failures: number) => {
     const delays = Array.from({ length: 5000 }, (_, sequence) => backoffDelay(retry!, failures, sequence));
     return [Math.min(...delays), Math.max(...delays)].map((delay) => Number(delay.toPrecision(2)));
   };
   assert.deepEqual([1, 2, 3, 4, 12, 5000].map(rangeOf), [
-    [0, 0],
-    [0, 0],
-    [100, 120],
-    [200, 240],
-    [25_000, 30_000],
-    [25_000, 30_000],
+    [5000, 6000],
+    [10_000, 12_000],
+    [20_000, 24_000],
+    [40_000, 48_000],
+    [3_000_000, 3_600_000],
+    [3_000_000, 3_600_000],
   ]);
+});
+
+test('a maxDelay below the default initialDelay lowers that', () => {
+  const retry = { immediateRetries: 0, initialDelay: 2000, factor: 2, maxDelay: 2000, jitter: 0.2 };
+  assert.deepEqual(readQueueOptions({ retry: { maxDelay: '2s' } }).retry, retry);
 });
 
 test('a job that keeps failing backs off, lets other messages pass, and appears in the problem list', async () => {

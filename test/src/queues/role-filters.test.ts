@@ -5,6 +5,7 @@ import { Connection, silentLog } from '@trunkline/proto/internal';
 import { Client, type ConsumeOptions, type QueueMessage } from '@trunkline/subscriber/core';
 import { QUEUE, settled, stored } from '../support/memory-queue-system.js';
 import { FRONT, MemorySystem } from '../support/memory-system.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 
 const REGIONS = ['eu', 'us'];
 
@@ -16,7 +17,10 @@ async function start() {
     tokens: REGIONS.map((name) => ({ name, role: name, sha256: createHash('sha256').update(name).digest('hex') })),
     anonymous: 'all',
   };
-  const system = await MemorySystem.start([{ code: QUEUE, kind: 'queue' }], { dataDirectory: '/data', access });
+  const system = await MemorySystem.start([{ code: QUEUE, kind: 'queue', retry: QUICK_RETRY }], {
+    dataDirectory: '/data',
+    access,
+  });
   const provider = system.provider();
   const admin = system.client();
   const consume = async (token: string, options: Partial<ConsumeOptions> = {}) => {

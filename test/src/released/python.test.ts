@@ -5,6 +5,7 @@ import { CLEAN, succeed } from '../python/programs.js';
 import { repository } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { pushed } from '../support/pushed.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { LAST_RELEASE, pythonTool, requires } from '../support/requirements.js';
 import { buildRelease } from './versions.js';
 
@@ -14,7 +15,7 @@ const services = [
   { code: 3, serves: 'calls', deadline: '1m' },
   { code: 4, serves: 'commands', deadline: '1m' },
   { code: 5, ...pushed },
-  { code: 41, kind: 'queue', maxDeliveries: 3, deadLetter: 42 },
+  { code: 41, kind: 'queue', maxDeliveries: 3, retry: QUICK_RETRY, deadLetter: 42 },
   { code: 42, kind: 'queue' },
 ];
 

@@ -8,6 +8,7 @@ import type { Provider } from '@trunkline/publisher';
 import type { Client, Consumer, QueueMessage, TrunklineError } from '@trunkline/subscriber';
 import { pino } from 'pino';
 import { quiet } from '../support/in-process-daemon.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { LAST_RELEASE, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { buildRelease, current, type Version } from './versions.js';
@@ -23,7 +24,7 @@ class Deployment {
   readonly address = `ipc://${join(this.folder, 'socket')}`;
 
   constructor(t: TestContext) {
-    const queue = (code: number, options: object = {}) => ({ code, kind: 'queue', ...options });
+    const queue = (code: number, options: object = {}) => ({ code, kind: 'queue', retry: QUICK_RETRY, ...options });
     const services = [{ code: PRICES }, queue(ORDERS, { maxDeliveries: 2, deadLetter: DEAD }), queue(DEAD)];
     // The drain time is short because one message is still unacknowledged at shutdown.
     const more = { dataDirectory: 'data', drain: '50ms', log: { level: 'error' } };

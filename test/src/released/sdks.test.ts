@@ -9,6 +9,7 @@ import { ADA, userIn } from '../dispatcher/per-user/shop.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { relayTo } from '../support/memory-relays.js';
 import { pushed } from '../support/pushed.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { LAST_RELEASE, requires } from '../support/requirements.js';
 import { traceOf } from '../support/traces.js';
 import { until } from '../support/wait.js';
@@ -31,7 +32,7 @@ const SERVICES = [
   { code: CALL, serves: 'calls', deadline: '1m' },
   { code: COMMAND, serves: 'commands', deadline: '1m' },
   { code: MINE, serves: 'calls', deadline: '1m', perUser: true },
-  { code: JOBS, kind: 'queue', maxDeliveries: 3, deadLetter: DEAD },
+  { code: JOBS, kind: 'queue', maxDeliveries: 3, retry: QUICK_RETRY, deadLetter: DEAD },
   { code: DEAD, kind: 'queue' },
 ];
 const BACKEND = { log, token: 'backend' };

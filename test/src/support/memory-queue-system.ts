@@ -1,13 +1,21 @@
 import type { Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { MemorySystem } from './memory-system.js';
+import { QUICK_RETRY } from './quick-retry.js';
 
 export const QUEUE = 4001;
 export const DEAD = 4002;
 
-/** Starts an in-memory system with a queue on a simulated disk and a dead letter queue in memory. */
+/**
+ * Starts an in-memory system with a queue on a simulated disk and a dead letter queue in memory. The queue retries
+ * quickly, unless `options` has a `retry`. Pass `retry: {}` for the default policy.
+ */
 export async function startQueueSystem(options: object = {}, services: object[] = []): Promise<MemorySystem> {
   return MemorySystem.start(
-    [{ code: QUEUE, kind: 'queue', ...options }, { code: DEAD, kind: 'queue', storage: 'memory' }, ...services],
+    [
+      { code: QUEUE, kind: 'queue', retry: QUICK_RETRY, ...options },
+      { code: DEAD, kind: 'queue', storage: 'memory' },
+      ...services,
+    ],
     { dataDirectory: '/data' },
   );
 }

@@ -116,8 +116,8 @@ export class BacklogWatch {
     const { group, queue } = this;
     const none = Number.POSITIVE_INFINITY;
     let oldest = group?.states.firstReady(1)?.first ?? none;
-    for (const { inFlight } of group?.members ?? []) {
-      for (const { first, last } of inFlight.all()) {
+    for (const member of group?.members ?? []) {
+      for (const { first, last } of member.held()) {
         let sequence = Math.max(first, group!.position + 1);
         while (sequence <= last && !this.isDue(sequence)) sequence++;
         if (sequence <= last) oldest = Math.min(oldest, sequence);

@@ -7,7 +7,7 @@ import { BacklogWatch } from './backlog-watch.js';
 
 /** The fraction of a size limit from which a queue is nearly full. */
 export const NEARLY_FULL = 0.8;
-/** Time beyond the queue's `ackTimeout` after which a group that makes no progress is stuck, in ms. */
+/** Time after which a group that makes no progress is stuck, in ms. */
 export const STUCK_AFTER = 300_000;
 /** Time for which a due message may wait for a consumer before its queue is behind, in ms. */
 export const BEHIND_AFTER = 600_000;
@@ -28,7 +28,7 @@ export interface Backlog {
   readonly oldest: number;
   /** The time for which that message has been the oldest, or the consumers have acknowledged nothing, in ms. */
   readonly standstillMs: number;
-  /** The part of `standstillMs` beyond the queue's `ackTimeout`. 0 if the backlog has no group or is unattended. */
+  /** `standstillMs`, or 0 if the backlog has no group or is unattended. */
   readonly stalledMs: number;
   /** The time without a consumer in ms, if the backlog has grown in that time and the time is too long. Otherwise 0. */
   readonly unattendedMs: number;
@@ -92,7 +92,7 @@ export async function checkQueues(
     const limits = declaration.by === 'amqp' ? (broker?.queueLimits?.(declaration.code) ?? []) : limitsOf(queue);
     const [limit] = limits.filter(({ used, max }) => used > 0 && max > 0).sort((a, b) => fillOf(b) - fillOf(a));
     const backlogs = [...(watches.get(queue)?.values() ?? [])]
-      .flatMap((watch) => backlogOf(queue, watch, core.now()) ?? [])
+      .flatMap((watch) => backlogOf(watch, core.now()) ?? [])
       .filter(({ hasConsumer }) => hasConsumer || !deadLetters.has(entry));
     let keyFill = 0;
     for (const { keyOrder } of queue.groups.values()) keyFill = Math.max(keyFill, keyOrder?.usage.fill ?? 0);
@@ -105,14 +105,14 @@ export async function checkQueues(
 
 const fillOf = ({ used, max }: QueueLimit): number => used / max;
 
-function backlogOf(queue: Queue, watch: BacklogWatch, now: number): Backlog | undefined {
+function backlogOf(watch: BacklogWatch, now: number): Backlog | undefined {
   const { group, rejected, oldestSince, fruitlessSince = now, unattendedSince } = watch;
   const oldest = rejected ?? watch.oldest;
   if (oldest === undefined) return undefined;
   const alone = now - (unattendedSince ?? now);
   const unattendedMs = alone >= UNATTENDED_AFTER && watch.hasGrown ? alone : 0;
   const standstillMs = now - Math.min(oldestSince, fruitlessSince);
-  const stalledMs = group === undefined || unattendedMs > 0 ? 0 : Math.max(0, standstillMs - queue.options.ackTimeout);
+  const stalledMs = group === undefined || unattendedMs > 0 ? 0 : standstillMs;
   const hasConsumer = unattendedSince === undefined;
   const rejectsAll = rejected !== undefined;
   return {

@@ -91,10 +91,11 @@ export class RemoteConsumer extends ReaderFlow implements QueueReader {
   }
 
   /** Forwards ACK, NACK or EXTEND to the node that stores the queue. */
-  settle(type: number, { call, ranges }: payload.Settle, batch: Uint8Array, at: number): void {
+  settle(type: number, { call, ranges, late }: payload.Settle, batch: Uint8Array, at: number): void {
     if (call !== 0) this.unanswered++;
     if (type !== Type.EXTEND || ranges.length > 0) this.settlements++;
-    if (type !== Type.EXTEND) this.markSettled(ranges);
+    // The RECALL has already counted the messages of a late ACK.
+    if (type !== Type.EXTEND && !late) this.markSettled(ranges);
     const message = batch.subarray(at, at + readU32(batch, at));
     writeU32(message, OFFSET.line, this.homeLine);
     this.home.session?.sendEncoded(message);

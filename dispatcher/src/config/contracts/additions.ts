@@ -35,7 +35,6 @@ export function addedOptions(document: JsonDocument, addition: Addition, kind: K
     const size = mode === 'ring' || mode === 'lastPerKey' ? `, or set only its size, as in {"${mode}": 500}` : '';
     refuse('keep', `the kind "${kind}" keeps "${mode}"; remove "keep"${size}`);
   }
-  if (isObject(added.retry) && isObject(defined.retry)) added.retry = { ...defined.retry, ...added.retry };
   if (isObject(added.source)) checkSource(document, [...at, 'source'], kind, added.source);
   return added;
 }

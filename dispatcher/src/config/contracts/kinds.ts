@@ -15,7 +15,7 @@ const IMPLIED: Readonly<Record<Kind, Dictionary>> = {
   call: { serves: 'calls', keep: 'none', cache: '0s' },
   command: { serves: 'commands', keep: 'none' },
   push: { push: true, keep: { ring: 20 }, linger: '24h' },
-  queue: { kind: 'queue', retry: { immediateRetries: 0, initialDelay: '5s', maxDelay: '1h' } },
+  queue: { kind: 'queue' },
 };
 
 /** The limit of attempts of a queue that names a dead letter queue. */

@@ -19,7 +19,7 @@ import {
 /** Upper limit of the durations that apply to stored messages. Their timers wake up earlier and wait again. */
 const MAX_RETENTION = parseDuration('36500d')!;
 
-const retryBackoff = backoff(2, '100ms');
+const retryBackoff = backoff('5s', '1h');
 export const queueRetryForms = [choice(['immediate']), retryBackoff] as const;
 export const deadLetterOption = (text: string) =>
   either('the service code of a queue, or "drop"', text, queueCode(''), choice(['drop']));
@@ -50,7 +50,7 @@ export const queueOptions = {
   ).default('0s'),
   ackTimeout: durationOrZero(
     'Time that a handler has to acknowledge a message before it is redelivered. `"0s"` disables the timeout.',
-  ).default('30s'),
+  ).default('30m'),
   retry: either(
     `"immediate", or ${BACKOFF_TITLE}`,
     'The [retry policy](queues.md#retry-and-backoff) for failed deliveries: `"immediate"`, or an object with any of the fields shown in the default. Messages that AMQP clients requeue are always redelivered immediately.',

@@ -80,7 +80,7 @@ export const provider = shorthand(
 const PROVIDERS = '"dynamic" or a list of addresses such as ["tcp://127.0.0.1:7501"]';
 
 // Slower than the backoff of a queue, because sources often have rate limits.
-export const retryBackoff = backoff(0, '1s');
+export const retryBackoff = backoff('1s', '30s');
 
 const unlessZero = (ms: number) => ms || undefined;
 

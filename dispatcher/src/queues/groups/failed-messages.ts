@@ -77,7 +77,8 @@ export class FailedMessages {
     const { group } = this;
     let count = group.states.endRetryDelays();
     for (const member of group.members) {
-      for (const { first, last } of member.inFlight.all()) count += group.states.countOpen(first, last);
+      for (const { first, last } of member.held()) count += group.states.countOpen(first, last);
+      member.abandonOverrunning(0);
       const taken = member.inFlight.takeAll(false);
       this.requeueInterrupted(taken);
       member.recall(taken);

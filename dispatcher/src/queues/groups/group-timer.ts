@@ -49,11 +49,7 @@ export class GroupTimer {
   private timeOut(member: Member, cutoff: number, isAlone: boolean): void {
     const { group } = this;
     const taken = member.inFlight.takeDue(cutoff, isAlone ? group.queue.deadline() : undefined);
-    if (taken.begun.length + taken.buffered.length === 0) return;
-    member.timedOut(taken.begun);
-    if (member.port.isShuttingDown) group.failures.requeueInterrupted(taken);
-    else member.yieldPlaces(group.failures.requeueReclaimed(taken, member.retryDelay, 'not acknowledged in time'));
-    member.recall(taken);
+    if (taken.begun.length + taken.buffered.length > 0) member.timedOut(taken);
   }
 
   stop(): void {

@@ -215,7 +215,7 @@ export class Group implements TimerOwner {
 
   get inFlightCount(): number {
     let sum = 0;
-    for (const member of this.members) sum += member.inFlight.size;
+    for (const member of this.members) sum += member.inFlight.size + (member.overrunning?.size ?? 0);
     return sum;
   }
 
@@ -375,6 +375,7 @@ export class Group implements TimerOwner {
       this.queue.groupSet.close(this);
       return;
     }
+    member.abandonOverrunning(member.retryDelay);
     const taken = member.inFlight.takeAll(lost);
     if (isInterrupted) this.failures.requeueInterrupted(taken);
     else this.failures.requeueAbandoned(taken, member.retryDelay, lost);

@@ -151,6 +151,11 @@ export class KeyOrder {
     return selection === undefined && this.releasing >= Math.max(room, MIN_RELEASING);
   }
 
+  /** Whether a message is the first unfinished one of a key. */
+  isHead(sequence: number): boolean {
+    return this.heads.get(sequence) !== undefined;
+  }
+
   /** Returns the oldest unfinished message that the group has read without listing it. */
   firstUnlisted(): number | undefined {
     const { states, next } = this.group;
@@ -496,6 +501,6 @@ function shortened(key: string): string {
 
 function inFlightOf({ members }: Group): Ranges {
   const ranges = new Ranges();
-  for (const { inFlight } of members) for (const { first, last } of inFlight.all()) ranges.add(first, last);
+  for (const member of members) for (const { first, last } of member.held()) ranges.add(first, last);
   return ranges;
 }

@@ -1,10 +1,11 @@
 import type { MessageFilter } from '../../options/tables/queues.js';
-import type { Range } from '../ranges.js';
+import type { Range, Ranges } from '../ranges.js';
 import type { Group } from './group.js';
 import { InFlight, type Reclaimed } from './in-flight.js';
 import { MemberHealth } from './member-health.js';
 import { State } from './message-page.js';
 import { PrefetchExpiry } from './prefetch-expiry.js';
+import { RecalledMessages, TIMED_OUT } from './recalled-messages.js';
 import { ReadySearch, RetryBypass } from './retry-bypass.js';
 import { Selection } from './selection.js';
 import type { WorkerProcess } from './worker.js';
@@ -37,8 +38,11 @@ export interface MemberPort {
   readonly isShuttingDown?: boolean;
   /** Delivers consecutive stored messages. The receiver must not modify `bytes`. */
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void;
-  /** Reports that messages were taken back from the consumer for redelivery, for example after a timeout. */
-  recall(ranges: readonly Range[]): void;
+  /**
+   * Reports that messages were taken back from the consumer for redelivery, for example after a timeout.
+   * @param awaitsEnd Whether their redelivery waits for `Member.handlersEnded`.
+   */
+  recall(ranges: readonly Range[], awaitsEnd?: boolean): void;
   /** Asks the consumer to return the messages that it has not started. See `Member.handBack`. */
   askToHandBack?(): void;
   /** Reports that the queue dropped `count` messages in the range before any consumer of the group received them. */
@@ -78,6 +82,8 @@ export interface MemberTerms {
   readonly selector?: MessageFilter | undefined;
   /** Whether the queue's `retry` policy delays the messages that this consumer fails to process. Default: false. */
   readonly backoff?: boolean;
+  /** Whether the consumer reports when the handler of a recalled message has ended. Default: false. */
+  readonly reportsEnds?: boolean;
   /** Returns the process in which the consumer runs, if that is known. */
   readonly worker?: () => WorkerProcess;
 }
@@ -130,6 +136,9 @@ export class Member {
   private purgedUpTo = 0;
   /** Created with the first message that expires. */
   private expiry: PrefetchExpiry | undefined = undefined;
+  /** Created with the first message that is taken back. */
+  private recalled: RecalledMessages | undefined = undefined;
+  private readonly reportsEnds: boolean;
 
   constructor(
     readonly group: Group,
@@ -144,6 +153,7 @@ export class Member {
     this.selection = selector && new Selection(group, selector);
     this.retryDelay = backoff ? 'backoff' : 0;
     this.inFlight = new InFlight(concurrency, infersProgress);
+    this.reportsEnds = terms.reportsEnds === true;
     this.worker = terms.worker?.();
     this.worker?.add(this);
   }
@@ -213,12 +223,45 @@ export class Member {
     return this.expiry?.deadline ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Returns the messages that have timed out to the group, and tells the consumer. */
+  timedOut(taken: Reclaimed): void {
+    const { group } = this;
+    this.overran(taken.begun);
+    this.recalled ??= new RecalledMessages(this);
+    const rest = this.reportsEnds && group.keyOrder !== undefined ? this.recalled.awaitKeyed(taken) : taken;
+    if (this.port.isShuttingDown) group.failures.requeueInterrupted(rest);
+    else this.yieldPlaces(group.failures.requeueReclaimed(rest, this.retryDelay, TIMED_OUT));
+    this.recall(rest);
+  }
+
+  /** The messages of an ordered queue that have timed out, and whose handlers may still be running. */
+  get overrunning(): Ranges | undefined {
+    return this.recalled?.awaited;
+  }
+
+  /** The messages that the group cannot deliver because this consumer has them. */
+  *held(): Generator<Range> {
+    yield* this.inFlight.all();
+    yield* this.overrunning ?? [];
+  }
+
+  /** Called when the consumer reports that no handler works on these recalled messages. */
+  handlersEnded(ranges: readonly Range[]): void {
+    this.recalled?.release(ranges, this.retryDelay);
+    this.group.pump();
+  }
+
+  /** Requeues the `overrunning` messages without a report. */
+  abandonOverrunning(delay: RetryDelay): void {
+    this.recalled?.release(this.recalled.awaited, delay);
+  }
+
   /**
    * Called when started messages have timed out. If they occupy every handler, their retry delay passes before the
    * consumer can start anything else, so retries that went first would starve all later messages. A queue
    * with `retry: 'immediate'` asks for exactly that order.
    */
-  timedOut(begun: readonly Range[]): void {
+  private overran(begun: readonly Range[]): void {
     const { queue } = this.group;
     const newest = begun.at(-1);
     if (newest === undefined) return;
@@ -230,6 +273,8 @@ export class Member {
   /** Tells the consumer about messages that the group has taken back and requeued. */
   recall({ begun, buffered }: Reclaimed): void {
     const ranges = [...begun, ...buffered];
+    this.recalled ??= new RecalledMessages(this);
+    this.recalled.add(ranges);
     this.port.recall(ranges);
     this.group.positionReports?.recalled(ranges);
   }
@@ -319,12 +364,13 @@ export class Member {
   }
 
   /**
-   * Acknowledges messages and calls `done` once the acknowledgement is stored. Ranges that this consumer does not hold,
-   * as with a late or duplicate acknowledgement, are passed to `done` as failed. The other ranges still succeed.
+   * Acknowledges messages and calls `done` once the acknowledgement is stored. Ranges that this consumer has not
+   * received or has settled, and recalled ones that the group has finished, are passed to `done` as failed.
+   * @param isLate Whether the acknowledgement is for recalled deliveries, and so leaves newer ones in flight.
    */
-  ack(ranges: readonly Range[], done: (failed: readonly Range[]) => void): void {
+  ack(ranges: readonly Range[], done: (failed: readonly Range[]) => void, isLate = false): void {
     const { group } = this;
-    const taken = this.settle(ranges);
+    const taken = this.settle(ranges, isLate);
     if (taken.parts.length === 0) {
       done(taken.failed);
       return;
@@ -333,30 +379,35 @@ export class Member {
     group.pump();
   }
 
-  /**
-   * Acknowledges messages without waiting for the store. Returns the ranges that failed because this consumer does not
-   * hold those messages.
-   */
-  ackSoon(ranges: readonly Range[]): readonly Range[] {
-    const { failed } = this.settle(ranges);
+  /** Like `ack`, but returns the failed ranges without waiting for the store. */
+  ackSoon(ranges: readonly Range[], isLate = false): readonly Range[] {
+    const { failed } = this.settle(ranges, isLate);
     this.group.pump();
     return failed;
   }
 
-  private settle(ranges: readonly Range[]): TakenRanges {
-    const taken = this.take(ranges);
+  private settle(ranges: readonly Range[], isLate: boolean): TakenRanges {
+    const taken = isLate ? { parts: [], failed: ranges } : this.take(ranges);
     for (const { first, last } of taken.parts) this.settled(first, last);
-    return taken;
+    if (taken.failed.length === 0 || this.recalled === undefined) return taken;
+    const late = this.recalled.acknowledge(taken.failed);
+    if (late.size > 0) this.countAcknowledged(late.size);
+    const failed = taken.failed.flatMap(({ first, last }) => [...late.holes(first, last)]);
+    return { parts: [...taken.parts, ...late], failed };
   }
 
   /** Marks messages as finished and counts them as acknowledged in the statistics. */
   settled(first: number, last: number): void {
     this.group.settle(first, last, true);
+    this.countAcknowledged(last - first + 1);
+  }
+
+  private countAcknowledged(count: number): void {
     this.health.succeeded();
     this.bypass = undefined;
-    this.acked += last - first + 1;
-    this.group.acknowledged += last - first + 1;
-    this.group.queue.counters.acknowledged += last - first + 1;
+    this.acked += count;
+    this.group.acknowledged += count;
+    this.group.queue.counters.acknowledged += count;
   }
 
   /**

@@ -10,6 +10,8 @@ test('a file of format 1 keeps its meaning, and with it the hashes that cluster 
   const names = [...configuration.services, ...configuration.queues].map(({ name }) => name);
   assert.deepEqual(names.sort().join(' '), 'inbox mail orders place price quote ship ship-dead-letters trades');
   assert.deepEqual(warnings, []);
+  const { retry } = configuration.queues.find(({ name }) => name === 'mail')!.options;
+  assert.deepEqual(retry, { immediateRetries: 0, initialDelay: 5000, factor: 2, maxDelay: 3_600_000, jitter: 0.2 });
   const { table, queues } = fingerprintsOf(configuration, '');
-  assert.deepEqual({ table, queues }, { table: '2cf2e331', queues: '56a5ad41' });
+  assert.deepEqual({ table, queues }, { table: '2cf2e331', queues: 'a4a422bd' });
 });

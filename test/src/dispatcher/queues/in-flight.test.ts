@@ -75,7 +75,7 @@ test('a stuck consumer loses its buffered messages and gets none until it report
   assert.equal(stuck.got.length, 7);
 });
 
-test('an acknowledgement applies only to a delivery that the consumer had received', async () => {
+test('a settlement applies only to a delivery that the consumer had received', async () => {
   const world = await MemoryQueueEngine.start({ ackTimeout: 1000, retry: 'immediate' });
   const one = world.consume('g', 10, { concurrency: 1 });
   await world.store('a', 'b');
@@ -84,8 +84,9 @@ test('an acknowledgement applies only to a delivery that the consumer had receiv
   one.member.progress({ begun: 1, received: 2, idle: 1 });
   await world.settle();
   assert.equal(counts(one), '1x1 2x1 1x2 2x1');
-  assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 1);
   assert.equal(one.nack(1), 1);
+  assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 0, 'the late acknowledgement counts');
+  assert.equal(one.member.inFlight.size, 2);
   one.member.progress({ begun: 3, received: 3 });
   assert.equal((await Promise.all([one.ack(1), world.settle()]))[0], 0);
 });

@@ -19,7 +19,7 @@ interface Webhook {
 /** An unordered queue in which one tenant's slow, failing jobs must not starve the others. */
 export const tenants: Workload = {
   area: 'queues',
-  services: () => [{ code: CODE, name: 'webhooks', kind: 'queue', retry: { immediateRetries: 0, factor: 1 } }],
+  services: () => [{ code: CODE, name: 'webhooks', kind: 'queue', retry: { initialDelay: '100ms', factor: 1 } }],
 
   async clients(_user, app) {
     const publisher = await app.publisher();

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import amqplib, { type ConfirmChannel, type GetMessage } from 'amqplib';
 import { ProcessSystem } from '../../support/process-system.js';
+import { QUICK_RETRY } from '../../support/quick-retry.js';
 import { until } from '../../support/wait.js';
 
 const DEADLINE = 600_000;
@@ -78,7 +79,7 @@ export function settings(limit = deadline) {
     drain: '100ms',
     http: { address: '127.0.0.1:0' },
     amqp: { address: '127.0.0.1:0', definitions: { queues: [definitionOf('configured')] } },
-    services: queues.map((queue) => ({ kind: 'queue' as const, ...queue })),
+    services: queues.map((queue) => ({ kind: 'queue' as const, retry: QUICK_RETRY, ...queue })),
   };
 }
 

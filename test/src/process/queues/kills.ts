@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import { SeededRandom } from '../../support/memory-link.js';
 import { ProcessSystem } from '../../support/process-system.js';
+import { QUICK_RETRY } from '../../support/quick-retry.js';
 import { until } from '../../support/wait.js';
 import { QueueLedger } from './ledger.js';
 import { consumer, Publisher, publishDelayed, slowWorker } from './load.js';
@@ -34,7 +35,7 @@ export async function killUnderLoad(kills: Kills): Promise<string> {
 
 export const KILLED_QUEUES: Pick<ConfigurationInput, 'services' | 'dataDirectory'> = {
   services: [
-    { code: CODE, kind: 'queue', storage: 'disk', maxDeliveries: 10, deadLetter: DEAD },
+    { code: CODE, kind: 'queue', storage: 'disk', maxDeliveries: 10, retry: QUICK_RETRY, deadLetter: DEAD },
     { code: DEAD, kind: 'queue', storage: 'disk' },
   ],
   dataDirectory: 'data',

@@ -2,6 +2,7 @@ import { connect, type Provider } from '@trunkline/publisher';
 import { ProcessSystem, quickTransport } from '../../support/process-system.js';
 import type { Child } from '../../support/processes/child.js';
 import type { Got } from '../../support/processes/consumer-process.js';
+import { QUICK_RETRY } from '../../support/quick-retry.js';
 import { until } from '../../support/wait.js';
 
 export const CODE = 4001;
@@ -38,7 +39,11 @@ export class Member {
 
 /** Starts a dispatcher process with the disk queue 4001. */
 export function startQueueProcesses(options: object = {}, more: object = {}): Promise<ProcessSystem> {
-  return ProcessSystem.start({ services: [{ code: CODE, kind: 'queue', ...options }], dataDirectory: 'data', ...more });
+  return ProcessSystem.start({
+    services: [{ code: CODE, kind: 'queue', retry: QUICK_RETRY, ...options }],
+    dataDirectory: 'data',
+    ...more,
+  });
 }
 
 export function publisher({ address }: ProcessSystem): Promise<Provider> {

@@ -32,6 +32,7 @@ export const orderCanaries: readonly Canary[] = [
       original(finished, isAcknowledged || groupOf(self).durable),
     ),
   ),
+  canary('a timeout frees its key', ['overlap', 'order'], () => patch(KeyOrder, 'isHead', () => false)),
   canary('a delayed job frees its key', ['predecessors'], () =>
     patch(Group, 'delay', (self, original, args) => {
       self.keyOrder?.settled(args[0] as number, args[0] as number, 0, true);

@@ -205,7 +205,7 @@ export class Checker {
     const { job, attempts, deadLetteredAt = Infinity } = copy;
     const runs = attempts.map((attempt) => {
       // The answer to an outcome can wait long for the disk, so any later disturbance may be why it is missing.
-      const hasCause = this.scenario.hasTimeouts || this.isDisturbed(attempt.startedAt, Infinity);
+      const hasCause = this.isDisturbed(attempt.startedAt, Infinity);
       if (!attempt.isAccepted) this.count('runs that lost their message');
       return { ...attempt, mayHaveLapsed: !attempt.isAccepted && hasCause };
     });

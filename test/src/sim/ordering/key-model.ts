@@ -6,7 +6,7 @@ export interface Run {
   /** Undefined if the handler has not returned, for example because its process was killed. */
   readonly endedAt?: number | undefined;
   readonly hasSucceeded: boolean;
-  /** Whether the run may have outlived its timeout or session. It has not if the dispatcher has accepted its outcome. */
+  /** Whether the run may have outlived its session. It has not if the dispatcher has accepted its outcome. */
   readonly mayHaveLapsed: boolean;
 }
 

@@ -242,13 +242,17 @@ export class QueueCheckers implements StoreListener {
     if (type !== Type.ACK && type !== Type.NACK && type !== Type.EXTEND) return;
     const consumer = dispatcher?.core.lines.get(line);
     if (!(consumer instanceof Consumer)) return;
-    const { ranges, handBack } = payload.settle.decode(batch.subarray(bodyStart(batch, at), at + readU32(batch, at)));
+    const { ranges, handBack, late } = payload.settle.decode(
+      batch.subarray(bodyStart(batch, at), at + readU32(batch, at)),
+    );
     const inFlight = this.inFlightTo(consumer);
     for (let index = 0; index < ranges.length; index += 2) {
       for (let sequence = ranges[index]!; sequence <= ranges[index + 1]!; sequence++) {
         this.touch(consumer, sequence);
         const seen = handBack && this.seenOf(`${consumer.code}/${consumer.member.group.name}`).get(sequence);
         if (seen) seen.isHandedBack = true;
+        // A late acknowledgement leaves a newer delivery in flight.
+        if (late) continue;
         if (type !== Type.EXTEND) {
           inFlight.delete(sequence);
           this.settledNow.add(`${line} ${sequence}`);

@@ -34,6 +34,9 @@ export interface GroupPlan {
   matches(id: number): boolean;
 }
 
+/** Short enough for every message to finish in the calm phase. */
+const RETRY = { immediateRetries: 2, initialDelay: 100, factor: 2, maxDelay: 30_000, jitter: 0.2 };
+
 export const keyOf = (id: number): string => `k${id % 3}`;
 const all = () => true;
 
@@ -54,7 +57,7 @@ export interface QueueScenario extends Scenario {
 
 export function makeQueueScenario(seed: number): QueueScenario {
   const dice = new Dice(seed * 6007 + 29);
-  const options = (more: Partial<QueueOptions>): QueueOptions => ({ ...queueDefaults, ...more });
+  const options = (more: Partial<QueueOptions>): QueueOptions => ({ ...queueDefaults, retry: RETRY, ...more });
   const queue = (code: number, more: Partial<QueueOptions>) => ({ code, name: `q${code}`, options: options(more) });
   return {
     configuration: {

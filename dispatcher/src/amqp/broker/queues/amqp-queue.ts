@@ -168,7 +168,7 @@ export class AmqpQueue implements QueueDestination {
 
   private optionsFor(storage: QueueOptions['storage']): QueueOptions {
     const unlimited = { ackTimeout: 0, maxBytes: 0, maxMessage: MAX_MESSAGE };
-    return { ...queueDefaults, ...unlimited, storage, ...engineOptions(this.args) };
+    return { ...queueDefaults, ...unlimited, storage, retry: 'immediate', ...engineOptions(this.args) };
   }
 
   private attach(priority: number, entry: QueueEntry): PriorityLevel {
