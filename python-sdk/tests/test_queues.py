@@ -1,6 +1,7 @@
 """Publishers and consumers in the asyncio API."""
 
 import asyncio
+import signal
 import threading
 from datetime import UTC, datetime
 from types import SimpleNamespace
@@ -423,3 +424,17 @@ def test_a_consumer_must_name_its_group_or_none(address, options):
         with pytest.raises(trunkline.TrunklineError, match=r'group="workers".*group=None') as raised:
             client.consume(QUEUE, print, **options)
         assert raised.value.code == "OPTION_INVALID"
+
+
+@in_loop
+async def test_a_purge_is_not_resent_after_a_reconnect(start_dispatcher):
+    dispatcher = start_dispatcher()
+    async with trunkline.connect(dispatcher.address) as client:
+        await client.publish(QUEUE, "job")
+        dispatcher.process.send_signal(signal.SIGSTOP)
+        purge, listed = asyncio.create_task(client.queues.purge(QUEUE)), asyncio.create_task(client.queues.peek(QUEUE))
+        await asyncio.sleep(0)
+        await asyncio.to_thread(dispatcher.restart)
+        with pytest.raises(TrunklineError, match="DISCONNECTED"):
+            await purge
+        assert [each.body for each in await listed] == ["job"]

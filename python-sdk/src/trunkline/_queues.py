@@ -143,7 +143,11 @@ def _peeked(row: Mapping[str, Any]) -> PeekedMessage:
 
 
 class Queues:
-    """Available as `client.queues`. A method that changes a queue returns once the change is stored."""
+    """Available as `client.queues`. A method that changes a queue returns once the change is stored.
+
+    `purge`, `remove`, `redeliver`, `delete` and `delete_group` are not resent after a reconnect. They raise
+    DISCONNECTED, and may have taken effect.
+    """
 
     def __init__(self, request: Callable[[int, object], Awaitable[Message]]) -> None:
         self._request = request

@@ -367,6 +367,10 @@ def check_execution(execution: object) -> str:
     return key
 
 
+# The admin actions that are never resent, because a second run would hit messages that the first could not.
+UNREPEATABLE = ("purge", "remove", "redeliver", "deleteQueue", "deleteGroup")
+
+
 class Call(Stream):
     """A subscription that needs only the last response (PROTOCOL.md §28.1)."""
 
@@ -379,6 +383,13 @@ class Call(Stream):
             self._request.execution = check_execution(execution)
         self._trace = trace_fields(trace)
         self._is_result_hidden = False
+        self._is_repeatable = not (code == 0 and isinstance(params, dict) and params.get("do") in UNREPEATABLE)
+
+    def on_lost(self, reason: str) -> None:
+        super().on_lost(reason)
+        if self.origin and not self._is_repeatable:
+            text = "the session ended before the reply: check whether the action has taken effect before you repeat it"
+            self.finish(TrunklineError("DISCONNECTED", text, retryable=True))
 
     def request(self, session: Session) -> payloads.Request:
         request = super().request(session)
