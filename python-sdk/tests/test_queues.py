@@ -127,7 +127,7 @@ async def test_ack_timeout_replaces_the_timeout_of_the_queue(address):
         expired = await anext(default)
         assert (await anext(default)).redelivered
         with pytest.raises(TrunklineError, match="NOT_HELD"):
-            await expired.ack()
+            await expired.extend()
         await extended.ack()
 
 
