@@ -151,7 +151,11 @@ export class QueueGroups {
   open(name: string, filter: MessageFilter | undefined, after: number): Group {
     const { queue } = this;
     const position = Math.min(queue.last, Math.max(queue.floor, after));
-    if (name !== '' && this.named.size === 0) queue.noteDeleting('the first group started after them', 1, position);
+    if (name !== '' && this.named.size === 0 && position > queue.floor) {
+      queue.noteDeleting('the first group started after them', 1, position);
+      // The group settles nothing until it has a message of its own.
+      queue.reclaimer.examine(queue.floor + 1, position);
+    }
     // If the consumer asked to start at a message that has been deleted, report the missing messages as a gap.
     const lost = after < queue.floor ? { count: queue.floor - after, first: after + 1, last: queue.floor } : undefined;
     return this.add(name, filter, newGroup(position, lost));

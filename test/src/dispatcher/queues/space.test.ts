@@ -309,3 +309,12 @@ for (const cause of ['a publish', 'a lower limit']) {
     assert.equal(world.queue.floor, 2);
   });
 }
+
+test('the backlog before the first group is deleted, although that group has settled nothing', async () => {
+  const world = await MemoryQueueEngine.start({});
+  await publish(world, jobs(3));
+  world.consume('g', 1, { start: 'latest' });
+  await publish(world, jobs(1));
+  await world.advance(1000);
+  assert.equal(world.queue.depth, 1);
+});
