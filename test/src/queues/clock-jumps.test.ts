@@ -20,7 +20,8 @@ for (const by of [HOUR, -HOUR]) {
     const consumer = client.consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => {
       const text = message.text();
       got.push({ text, at: performance.now(), deliveries: message.deliveries });
-      if (text !== 'out' || message.redelivered) void message.ack();
+      if (text === 'expiring') void message.nack({ delayMs: 400 });
+      else if (text !== 'out' || message.redelivered) void message.ack();
     });
     await consumer.accepted();
     const find = (text: string, deliveries = 1) =>
@@ -29,7 +30,7 @@ for (const by of [HOUR, -HOUR]) {
     const sent = [
       provider.publish(QUEUE, 'out'),
       provider.publish(QUEUE, 'later', { delayMs: 300, ttlMs: 60_000 }),
-      provider.publish(QUEUE, 'never', { delayMs: 400, ttlMs: 200 }),
+      provider.publish(QUEUE, 'expiring', { ttlMs: 200 }),
     ];
     await Promise.all(sent);
     await until(() => find('out') !== undefined, 'the message is delivered');
@@ -43,6 +44,6 @@ for (const by of [HOUR, -HOUR]) {
     assert.ok(find('out', 2)! - find('out')! >= 395, 'the redelivery is not early');
     assert.ok(find('later')! - began >= 295, 'the delayed message is not early');
     await until(() => local.dispatcher.queues.find(QUEUE)!.depth === 0, 'the third message has expired');
-    assert.equal(find('never'), undefined);
+    assert.equal(find('expiring', 2), undefined);
   });
 }

@@ -53,7 +53,7 @@ test('messages that expire or fail without a dead letter queue are reported', as
   await publish(expiring, 2);
   await expiring.advance(2000);
   assert.deepEqual(await failuresOf(expiring), ['warning: jobs (4001): 2 messages expired unread']);
-  const failing = await startQueueSystem({ name: 'jobs', maxDeliveries: 1 });
+  const failing = await startQueueSystem({ name: 'jobs', maxDeliveries: 1, deadLetter: 'drop' });
   failing.client().consume(QUEUE, { group: 'g', ack: 'manual' }, (message) => void message.nack());
   await publish(failing, 1);
   await failing.advance(2000);

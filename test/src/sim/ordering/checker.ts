@@ -167,9 +167,7 @@ export class Checker {
 
   /** Without a dead letter queue, nobody sees a job expire. */
   private deletedAt({ job }: Copy, sequence: number): number {
-    // A job that would expire before it is due is dropped at once.
-    const lifetime = job.ttlMs > job.delayMs ? job.ttlMs : 0;
-    const expiresAt = job.ttlMs > 0 && !this.scenario.hasDeadLetters ? job.sentAt + lifetime : Infinity;
+    const expiresAt = job.ttlMs > 0 && !this.scenario.hasDeadLetters ? job.sentAt + job.ttlMs : Infinity;
     return Math.min(expiresAt, sequence === job.sequence ? (job.removedAt ?? Infinity) : Infinity);
   }
 

@@ -111,14 +111,17 @@ export class Publisher {
   publish(fields: Partial<Job> = {}): void {
     const { world, checker, scenario } = this.sim;
     const { dice } = world;
-    const job = checker.newJob({
+    const drawn = {
       key: dice.chance(0.15) ? dice.pick(['', '', BLOCKED]) : `k${dice.between(1, scenario.keys)}`,
       tag: dice.chance(0.08) ? 'rare' : dice.pick(['common', 'other']),
       region: dice.pick(REGIONS),
       delayMs: dice.chance(0.12) ? dice.pick([50, 500, dice.between(1, 2000)]) : 0,
       ttlMs: dice.chance(0.08) ? dice.between(1, 2000) : 0,
       ...fields,
-    });
+    };
+    // A queue refuses a job that would expire before it is due.
+    if (drawn.ttlMs > 0 && drawn.ttlMs <= drawn.delayMs) drawn.ttlMs += drawn.delayMs;
+    const job = checker.newJob(drawn);
     const { id, key, tag, region, delayMs, ttlMs } = job;
     const options = { key, tag, attrs: { region }, delayMs, ...(ttlMs > 0 && { ttlMs }), timeoutMs: 60_000 };
     this.unanswered++;
