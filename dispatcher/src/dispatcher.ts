@@ -23,7 +23,7 @@ import type { CodeOwners } from './routing/code-owners.js';
 import type { Configuration } from './routing/configuration.js';
 import type { QueueHomes } from './routing/queue-homes.js';
 import { type StopReport, shutDown } from './shutdown.js';
-import type { ExchangePort } from './streams/recorder.js';
+import type { ExchangePort } from './streams/recording-targets.js';
 import type { Registry } from './streams/registry.js';
 
 export type { DaemonState } from './dispatcher-options.js';

@@ -100,7 +100,8 @@ export class Modules {
     this.queues = this.createQueues(options.store);
     this.owners = new CodeOwners(this.registry, queues);
     this.providers = new ProviderMessages(core);
-    this.pushes = new Pushes(core, this.registry, this.providers);
+    this.recorder = new Recorder(core, this.registry, queues, this.providers.currentHold);
+    this.pushes = new Pushes(core, this.registry, this.providers, this.recorder);
     this.pushMessages = new PushMessages(core, this.registry, this.pushes, (code) => this.isQueue(code));
     this.peerTable = this.createPeerTable();
     this.peers = this.peerTable.present;
@@ -119,7 +120,6 @@ export class Modules {
     this.offers = this.createOffers();
     this.relays = new Relays(core, this.providers, this.registry);
     this.providerSessions = this.createProviderSessions();
-    this.recorder = new Recorder(core, this.registry, queues, this.providers.currentHold);
     this.reloader = this.createReloader();
     this.host = this.createHost(userLimits);
   }

@@ -438,3 +438,27 @@ async def test_a_purge_is_not_resent_after_a_reconnect(start_dispatcher):
         with pytest.raises(TrunklineError, match="DISCONNECTED"):
             await purge
         assert [each.body for each in await listed] == ["job"]
+
+
+@in_loop
+async def test_the_gap_of_a_recording_is_reported_between_its_messages(start_dispatcher):
+    services = [
+        {"code": 1, "record": {"queue": 2, "params": [{}]}},
+        {"code": 2, "kind": "queue", "storage": "memory"},
+    ]
+    address = start_dispatcher(services=services).address
+    lines = []
+
+    async def trades():
+        for each in ("1", "2", trunkline.Gap(), "5", trunkline.Gap(), "7"):
+            yield each
+        await asyncio.Event().wait()
+
+    async with trunkline.connect(address) as client:
+        client.provide(1)(trades)
+        async with client.consumer(2, group="g", window=10, on_gap=lambda gap: lines.append(gap.reason)) as consumer:
+            lines.append((await anext(consumer)).text())
+            await until(lambda: len(consumer._source._waiting) == 3)
+            while "7" not in lines:
+                lines.append(" ".join(message.text() for message in await consumer.fetch(10)))
+    assert lines == ["1", "2", "recording", "5", "recording", "7"]

@@ -42,6 +42,7 @@ export function QueueOptions({ queue }: { readonly queue: QueueRow }) {
         : bytesText(options.maxMessage),
     maxAge: duration(options.maxAge),
     messageTtl: duration(options.messageTtl ?? 0),
+    groups: options.groups?.join(', ') || 'none',
     retain: duration(options.retain),
     ackTimeout: duration(options.ackTimeout),
     maxDeliveries: options.maxDeliveries === 0 ? 'unlimited' : exactText(options.maxDeliveries),

@@ -1,13 +1,15 @@
-import { payload, Type } from '@trunkline/proto/internal';
+import { OFFSET, payload, readU32, readU53, Type } from '@trunkline/proto/internal';
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
 import type { Contender, FairShare } from '../queues/groups/fair-share.js';
 import type { DeliveryTerms, Member, MemberPort } from '../queues/groups/member.js';
 import { type Range, Ranges } from '../queues/ranges.js';
+import type { GapCursor } from '../queues/recorded-gaps.js';
 import { deliveryCopy, storedAt } from '../queues/storage/stored-message.js';
 
 /** Maximum number of ranges in one RECALL message. */
 const MAX_RECALLED = 512;
+const RECORDED_GAP = payload.gap.encode({ reason: 'recording' });
 
 /**
  * Returns the number of queue messages that a session can accept now: unlimited or 0. Buffered responses of live
@@ -38,6 +40,8 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   private lastTime = -1;
   /** Scheduled messages that the client must learn of before a later message moves its position past them. */
   private passed: Ranges | undefined = undefined;
+  /** Undefined until the consumer is accepted. */
+  private gaps: GapCursor | undefined = undefined;
   readonly flow = new ReaderFlow();
 
   constructor(
@@ -76,7 +80,34 @@ export class Consumer implements MemberPort, QueueReader, Contender {
     return isInterrupted || core.isDraining;
   }
 
-  deliver(bytes: Uint8Array, start: number, end: number, { count, delivery, redelivered }: DeliveryTerms): void {
+  deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void {
+    if (this.member.group.queue.gaps === undefined) {
+      this.send(bytes, start, end, terms);
+      return;
+    }
+    // Divide the messages at each gap.
+    for (let from = start; from < end; ) {
+      const first = readU53(bytes, from + OFFSET.sequence);
+      this.passGaps(first);
+      const max = this.gaps!.next - first + 1;
+      let [to, count] = [from, 0];
+      for (; to < end && count < max; count++) to += readU32(bytes, to);
+      this.send(bytes, from, to, { ...terms, count });
+      from = to;
+    }
+  }
+
+  /** A lasting loss would flood the session, so it is reported again only before the next message. */
+  reached(sequence: number): void {
+    if (this.gaps?.isRepetition === false) this.passGaps(sequence);
+  }
+
+  private passGaps(sequence: number): void {
+    const { code, line } = this;
+    if (this.gaps!.pass(sequence)) this.peer.session.send({ type: Type.GAP, code, line }, RECORDED_GAP);
+  }
+
+  private send(bytes: Uint8Array, start: number, end: number, { count, delivery, redelivered }: DeliveryTerms): void {
     const { code, line } = this;
     const { readNative } = this.member.group.queue.host;
     const fields = { code, line, count: delivery, redelivered };
@@ -114,6 +145,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
   /** Starts deliveries once the consumer has been accepted. First reports any messages that were lost before that. */
   begin(): void {
     this.accepted = true;
+    this.gaps = this.member.group.losses.newGapCursor();
     const { count, first = 0, last = 0, reason = '' } = this.early;
     if (count > 0) this.lost(count, first, last, reason);
     this.member.start();

@@ -3,10 +3,12 @@ import type { Core } from '../core/core.js';
 import { MIB } from '../options/units.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
 import { EVICT_TO, takesPosts } from '../streams/pushed.js';
+import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import type { Stream } from '../streams/stream.js';
 import type { ProviderMessages } from './provider-messages.js';
+import { AwaitedOutcomes, RecordedPosts } from './recorded-posts.js';
 
 /** Maximum size of a service's events that wait for a recording queue or a blocking subscriber, in bytes. */
 const MAX_HELD = 16 * MIB;
@@ -71,9 +73,13 @@ export const noOwner = (): TrunklineError =>
 const overLimit = ({ definition }: Service, problem: string): TrunklineError =>
   new TrunklineError('LIMIT_EXCEEDED', `service ${definition.name} ${problem}`, { retryable: true });
 
+/** The receipt of a recorded event whose stream has moved or ended during the commit. Its subscribers get a gap. */
+const ONLY_RECORDED: Receipt = { sequence: 0, hasSubscribers: false };
+
 /** Takes the place of a provider's flow-control credit. */
 class Backlog {
   bytes = 0;
+  readonly recorded = new RecordedPosts();
 
   consume(bytes: number): void {
     this.bytes -= bytes;
@@ -90,9 +96,50 @@ export class Pushes {
     private readonly core: Core,
     private readonly registry: Registry,
     private readonly messages: ProviderMessages,
+    private readonly recorder: Recorder,
   ) {}
 
+  isRecorded(code: number): boolean {
+    return this.registry.service(code)?.definition.record !== undefined;
+  }
+
+  /** Takes consecutive events. Those of a recorded service are delivered and answered after their commit. */
+  acceptAll(code: number, events: readonly PushedEvent[], deadline: number): PushOutcome[] | Promise<PushOutcome[]> {
+    if (!this.isRecorded(code)) return events.map((event) => this.accept(code, event));
+    const outcomes = new AwaitedOutcomes(this.core, events.length, deadline);
+    for (const [index, event] of events.entries()) {
+      const refusal = this.admit(code, event, (stream, message, backlog) => {
+        backlog.bytes += message.length;
+        const post = backlog.recorded.add(deadline, (error) => {
+          backlog.consume(message.length);
+          outcomes.set(index, error ?? this.deliverRecorded(code, event, backlog));
+        });
+        this.recorder.post(stream, stream.service.definition.record!, message, post);
+        stream.closeIfUnused();
+      });
+      if (refusal !== undefined) outcomes.set(index, refusal);
+    }
+    return outcomes.all;
+  }
+
+  private deliverRecorded(code: number, event: PushedEvent, backlog: Backlog): Receipt {
+    const stream = this.registry.find(code, event.params);
+    if (stream !== undefined) return stream.isPushed ? this.deliver(stream, event.message, backlog) : ONLY_RECORDED;
+    const outcome = this.accept(code, event);
+    return outcome === 'unowned' || outcome instanceof TrunklineError ? ONLY_RECORDED : outcome;
+  }
+
+  /** Delivers an event without recording it. */
   accept(code: number, event: PushedEvent): PushOutcome {
+    return this.admit(code, event, this.deliver);
+  }
+
+  /** Passes an event to `take` if this dispatcher serves its stream and has room for it. */
+  private admit<T>(
+    code: number,
+    event: PushedEvent,
+    take: (stream: Stream, message: Uint8Array, backlog: Backlog) => T,
+  ): T | TrunklineError | 'unowned' {
     const service = this.registry.service(code);
     if (!service?.definition.push) return notPushed(code);
     if (service.definition.perUser !== event.perUser) return otherUsers(service);
@@ -101,7 +148,7 @@ export class Pushes {
     try {
       const backlog = this.backlogOf(service);
       const stream = this.registry.find(code, event.params) ?? this.open(service, code, event.params);
-      if (stream.isPushed) return this.deliver(stream, event.message, backlog);
+      if (stream.isPushed) return take(stream, event.message, backlog);
       stream.closeIfUnused();
       return 'unowned';
     } catch (error) {
@@ -131,7 +178,7 @@ export class Pushes {
     return stream;
   }
 
-  private deliver(stream: Stream, message: Uint8Array, backlog: Backlog): Receipt {
+  private readonly deliver = (stream: Stream, message: Uint8Array, backlog: Backlog): Receipt => {
     writeU32(message, OFFSET.line, stream.line);
     writeU32(message, OFFSET.generation, stream.generation);
     stream.source?.heard(this.core.now());
@@ -145,7 +192,7 @@ export class Pushes {
       this.noteEvictions('memory.limit', stream.code, this.registry.unread.trim());
     }
     return receipt;
-  }
+  };
 
   private noteEvictions(limit: string, code: number, count: number): void {
     if (count > 0)

@@ -1,4 +1,4 @@
-import { reportFault, TrunklineError } from '@trunkline/proto/internal';
+import { MAX_DELAY, reportFault, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import { sleep } from '../core/waiting.js';
 import type { Peer } from '../peers/peer.js';
@@ -50,7 +50,7 @@ export class WaitingPushes {
   /** @throws TrunklineError LIMIT_EXCEEDED */
   deliver(peer: Peer, push: SessionPush): void {
     const { core, pushes } = this;
-    if (pushes.router === undefined && !core.bulkTasks.behind && !this.has(peer)) {
+    if (pushes.router === undefined && !core.bulkTasks.behind && !this.has(peer) && !pushes.isRecorded(push.code)) {
       const outcome = pushes.accept(push.code, push.event);
       push.answer(outcome === 'unowned' ? noOwner() : outcome);
       return;
@@ -106,7 +106,8 @@ export class WaitingPushes {
     const { code } = waiting[0]!;
     const all = waiting.map(({ event }) => event);
     const events = all.slice(0, sliceLength(core, all, 0));
-    if (pushes.router === undefined) return events.map((event) => pushes.accept(code, event));
+    // The deadline limits the wait for other nodes, and a single dispatcher has none.
+    if (pushes.router === undefined) return pushes.acceptAll(code, events, core.now() + MAX_DELAY);
     const deadline = events.reduce((last, _, index) => Math.max(last, waiting[index]!.deadline), 0);
     return pushes.router.offer(code, events, deadline);
   }

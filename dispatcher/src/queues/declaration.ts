@@ -121,9 +121,10 @@ export class Declaration implements QueueDeclaration {
   /** Returns the constant part of the record: a JSON object without its closing brace. */
   private encodeHead(): string {
     const { code, name, amqp, options, by } = this;
-    // Omit a default `deduplication`, because this record is rewritten whenever messages are deleted.
+    // Omit a default `groups` and `deduplication`, because this record is rewritten whenever messages are deleted.
     const stored = {
       ...options,
+      groups: unlessDefault(options, 'groups'),
       deduplication: unlessDefault(options, 'deduplication'),
     };
     return JSON.stringify({ version: RECORD_VERSION, code, name, amqp, by, options: stored }).slice(0, -1);

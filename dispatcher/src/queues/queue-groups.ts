@@ -1,5 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
-import { AMQP_GROUP, type GroupStart, type MessageFilter } from '../options/tables/queues.js';
+import { AMQP_GROUP, type GroupStart, MAX_GROUPS, type MessageFilter } from '../options/tables/queues.js';
 import { DetachedGroups } from './groups/detached-groups.js';
 import { Group } from './groups/group.js';
 import { type GroupState, newGroup } from './groups/group-record.js';
@@ -8,11 +8,10 @@ import type { Member, MemberPort, MemberTerms } from './groups/member.js';
 import type { Queue } from './queue.js';
 import type { Range } from './ranges.js';
 
-const MAX_GROUPS = 10_000;
 const NO_GROUPS: ReadonlySet<Group> = new Set();
 
-/** The filters whose inheritance has been logged. */
-const inherited = new WeakSet<MessageFilter>();
+/** The filter with which a consumer replaces its group's filter by none. */
+const MATCH_ALL = 'true';
 
 const sizeOf = (ranges: readonly Range[]) => ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
 
@@ -67,8 +66,7 @@ export class QueueGroups {
 
   /**
    * Adds a consumer to a group, creating the group if necessary. An empty name creates a private group for this
-   * consumer alone. The first consumer sets the group's filter, and further consumers must request the same filter or
-   * none.
+   * consumer alone. The first consumer sets the group's filter, and further consumers must repeat it.
    * @throws TrunklineError FILTER_INVALID if the filter is invalid or conflicts, LIMIT_EXCEEDED for too many groups.
    */
   join(name: string, filter: string, start: GroupStart, port: MemberPort, terms: MemberTerms): Member {
@@ -79,9 +77,9 @@ export class QueueGroups {
     }
     const group = name === '' ? undefined : this.named.get(name);
     if (group !== undefined) {
-      this.refilter(group, text);
       // A consumer with a selector cannot state the group's filter.
-      if (text === '' && terms.selector === undefined) this.warnOfInheritance(group);
+      if (terms.selector === undefined || text !== '') this.refilter(group, text);
+      if (group.filter?.broken !== undefined) throw group.filter.broken;
       return group.join(port, terms);
     }
     if (this.named.size >= MAX_GROUPS) {
@@ -99,10 +97,25 @@ export class QueueGroups {
     const { queue } = this;
     // A later start would discard messages that belong to AMQP clients, or that the consumer may not see.
     const from = this.isAmqpGroup(name) || terms.selector !== undefined ? 'earliest' : start;
+    if (name !== '' && from === 'earliest' && start !== 'latest')
+      return this.openLate(name, compiled).join(port, terms);
     const after = from === 'earliest' ? queue.floor : from === 'latest' ? queue.last : from.after;
     const opened = this.open(name, compiled, after);
     if (typeof from === 'object') opened.losses.missRemoved();
+    else if (from === 'latest') opened.losses.skipRecorded();
     return opened.join(port, terms);
+  }
+
+  /** Creates the missing groups of the option `groups`. A group that the option no longer lists stays. */
+  openDeclared(): void {
+    for (const name of this.queue.options.groups) if (!this.named.has(name)) this.openLate(name, undefined);
+  }
+
+  /** Creates a group at the oldest message. Its first consumers get a gap for the messages that are deleted already. */
+  private openLate(name: string, filter: MessageFilter | undefined): Group {
+    const group = this.open(name, filter, 0);
+    group.losses.missRemoved();
+    return group;
   }
 
   /**
@@ -110,7 +123,7 @@ export class QueueGroups {
    * message.
    */
   ensure(name: string, rules: Partial<GroupRules>): Group {
-    const group = this.named.get(name) ?? this.open(name, undefined, this.queue.floor);
+    const group = this.named.get(name) ?? this.openLate(name, undefined);
     group.setRules(rules);
     if (this.queue.awaitsBroker) this.brokerAttached();
     return group;
@@ -124,27 +137,19 @@ export class QueueGroups {
     }
   }
 
-  private warnOfInheritance({ name, filter }: Group): void {
-    if (filter === undefined || filter.text === 'true' || inherited.has(filter)) return;
-    inherited.add(filter);
-    this.queue.host.warn(
-      this.queue,
-      { group: name, filter: filter.text },
-      'a consumer without a filter inherits the filter of its group, which skips all other messages: to clear it, stop the consumers of the group and start one with the filter "true"',
-    );
-  }
-
   private refilter(group: Group, text: string): void {
-    const { filter } = group;
-    if (text !== '' && text !== filter?.text) {
-      if (group.members.length > 0) {
-        const other = filter === undefined ? 'no filter' : `the filter ${filter.text}`;
-        const remedy = 'to change that, stop all its consumers before you start this one, or use another group';
-        throw new TrunklineError('FILTER_INVALID', `the group ${group.name} has ${other}: ${remedy}`);
-      }
-      group.setFilter(this.queue.host.compile(text));
+    const { name, filter, members } = group;
+    if ((text || MATCH_ALL) === (filter?.text ?? MATCH_ALL)) return;
+    const found = `the group ${name} has ${filter === undefined ? 'no filter' : `the filter ${filter.text}`}`;
+    if (text === '') {
+      const remedy = `repeat that filter, or stop the group's consumers and pass the filter "${MATCH_ALL}" to receive all messages`;
+      throw new TrunklineError('FILTER_INVALID', `${found}, which skips all other messages: ${remedy}`);
     }
-    if (group.filter?.broken !== undefined) throw group.filter.broken;
+    if (members.length > 0) {
+      const remedy = 'to change that, stop all its consumers before you start this one, or use another group';
+      throw new TrunklineError('FILTER_INVALID', `${found}: ${remedy}`);
+    }
+    group.setFilter(this.queue.host.compile(text));
   }
 
   /** Creates a group that starts reading after sequence number `after`. An empty name creates a private group. */
@@ -213,6 +218,8 @@ export class QueueGroups {
       if (group.filter !== undefined) group.passTo(Math.min(queue.restoredFloor, queue.last));
       if (group.position < queue.floor) group.skipTo(0, queue.floor, 'retention');
     }
+    // An in-memory queue stores no groups.
+    this.openDeclared();
     // The store may still hold messages that all consumer groups have consumed, so check for messages to delete.
     if (queue.options.retain === 0) queue.trimConsumed();
     queue.groupsChanged();
@@ -300,13 +307,17 @@ export class QueueGroups {
 
   /**
    * Deletes a group. Returns false if the group does not exist.
-   * @throws TrunklineError OPTION_INVALID for the group of the AMQP consumers.
+   * @throws TrunklineError OPTION_INVALID for the group of the AMQP consumers, or one of the option `groups`.
    */
   delete(name: string): boolean {
     const group = this.named.get(name);
     if (group === undefined) return false;
     if (this.isAmqpGroup(name)) {
       const message = `the group ${name} is shared with AMQP clients and cannot be deleted: purge or delete the queue instead`;
+      throw new TrunklineError('OPTION_INVALID', message);
+    }
+    if (this.queue.options.groups.includes(name)) {
+      const message = `the group ${name} is declared and cannot be deleted: remove it from the queue's "groups" first`;
       throw new TrunklineError('OPTION_INVALID', message);
     }
     // A queue that loses its last group keeps the messages for the next one.

@@ -10,6 +10,7 @@ import { QueueCounters } from './queue-counters.js';
 import { QueueGroups } from './queue-groups.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { type Range, Ranges } from './ranges.js';
+import { RecordedGaps } from './recorded-gaps.js';
 import { ChunkSizes } from './storage/chunk-sizes.js';
 import { ChunkSource } from './storage/chunk-source.js';
 import { Compactor } from './storage/compactor.js';
@@ -57,6 +58,8 @@ export class Queue {
   private ids: MessageIds | undefined = undefined;
   /** Created when a group first skips a message. */
   private unwanted: UnwantedMessages | undefined = undefined;
+  private recordedGaps: RecordedGaps | undefined = undefined;
+  private isRestored = false;
   private storedFloor = 0;
   private lastStored = 0;
   private lastAssigned = 0;
@@ -106,6 +109,21 @@ export class Queue {
   /** The floor that the store had recorded when the queue was restored. A higher `floor` means that it has lost messages. */
   get restoredFloor(): number {
     return this.storedFloor;
+  }
+
+  /** Whether an earlier process, or another node, has served the queue. */
+  get wasRestored(): boolean {
+    return this.isRestored;
+  }
+
+  /** Undefined unless a recording into this queue has had a gap. */
+  get gaps(): RecordedGaps | undefined {
+    return this.recordedGaps;
+  }
+
+  ensureGaps(): RecordedGaps {
+    this.recordedGaps ??= new RecordedGaps(this);
+    return this.recordedGaps;
   }
 
   get closed(): boolean {
@@ -216,6 +234,7 @@ export class Queue {
     const previous = this.options;
     const before = sizeLimitOf(previous);
     this.currentOptions = options;
+    this.groupSet.openDeclared();
     for (const group of this.allGroups()) group.reconfigured(previous);
     this.ids?.sweep();
     this.groupsChanged();
@@ -230,6 +249,7 @@ export class Queue {
 
   /** Initializes the queue from its stored metadata and its range of stored messages. */
   restore(state: QueueState, stored: { first: number; last: number; bytes: number } | undefined): void {
+    this.isRestored = true;
     this.lastStored = Math.max(state.last, stored?.last ?? 0);
     this.lastAssigned = this.last;
     this.lastDeleted = Math.max(state.floor, stored === undefined ? this.last : stored.first - 1);

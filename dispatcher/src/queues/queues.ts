@@ -25,6 +25,7 @@ import { QueueCounters } from './queue-counters.js';
 import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
+import { gapsRecord } from './recorded-gaps.js';
 import type { AttributeWriter } from './redrive/dead-letter-attributes.js';
 import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
@@ -498,6 +499,7 @@ export class Queues implements QueueHost {
     const entry = this.create(declaration, true);
     // The dead letters may have outlived a damaged record of their queue.
     this.alignAutomatic(entry);
+    entry.queue.groupSet.openDeclared();
     this.listener?.declared(entry);
     return entry.queue;
   }
@@ -604,6 +606,7 @@ export class Queues implements QueueHost {
     const { id } = queue;
     if (recorded) this.committer.record(queueRecord(id), null);
     if (!queue.durable) return;
+    if (queue.gaps !== undefined) this.committer.record(gapsRecord(id), null);
     for (const page of queue.removed.storedPages()) this.committer.record(removedRecord(id, page), null);
     for (const group of groups) this.committer.deleteGroup(group);
     for (const publisher of queue.publishBuffer.publishers.values()) this.committer.forgetPublisher(queue, publisher);
@@ -612,7 +615,7 @@ export class Queues implements QueueHost {
 
   /**
    * Deletes a consumer group and its stored position.
-   * @throws TrunklineError OPTION_INVALID for the group of the AMQP consumers, STORE_FULL or STORE_FAILED if the
+   * @throws TrunklineError OPTION_INVALID for a declared group or that of the AMQP consumers, STORE_FULL or STORE_FAILED if the
    * deletion cannot be stored.
    */
   async deleteGroup(queue: Queue, name: string): Promise<boolean> {

@@ -2,7 +2,7 @@ import type { Group } from './groups/group.js';
 import { LargeRanges } from './large-ranges.js';
 import type { Queue } from './queue.js';
 
-const CAUSE = 'every group skipped them: start each filtered group before its messages arrive, or set "retain"';
+const CAUSE = 'every group skipped them: list each filtered group in the queue\'s "groups", or set "retain"';
 
 /** Tracks the messages that no group's filter matches, to log their deletion. */
 export class UnwantedMessages {

@@ -150,6 +150,8 @@ class Deliveries(Reader):
         # Whether the consumer ends as soon as the application has settled its messages.
         self._is_leaving = False
         self._waiting: deque[Delivery] = deque()
+        # The gaps of a recording that follow waiting deliveries, each with the number of deliveries before it.
+        self._gaps: deque[tuple[int, Gap]] = deque()
         # Deliveries that the application has taken and that this consumer still holds, by sequence number.
         self._held: dict[int, Delivery] = {}
         # Recalled deliveries whose key waits for the report that the application has finished with them.
@@ -182,7 +184,7 @@ class Deliveries(Reader):
                 self._settlements.add(ENDED, self._overrunning.pop().message.sequence)
         if monotonic() > self.turn.ends_at:
             await self.turn.next()
-        while not self._waiting or self._settlements is None or self.is_stopping:
+        while not self._reach_next() or self._settlements is None or self.is_stopping:
             if self.failure is not None:
                 raise self.failure
             if self.is_ended or self.is_stopping:
@@ -204,6 +206,15 @@ class Deliveries(Reader):
         self._burst_ends_at = monotonic() + BURST_GAP
         return delivery
 
+    def _follows_gap(self) -> bool:
+        return bool(self._gaps) and (not self._waiting or self._gaps[0][0] < self._waiting[0].index)
+
+    def _reach_next(self) -> bool:
+        """Reports the gaps that no waiting delivery precedes. Returns whether a delivery waits."""
+        while self._gaps and self._follows_gap():
+            self._report(self._gaps.popleft()[1])
+        return bool(self._waiting)
+
     def _report_idle(self) -> None:
         """The dispatcher sends nothing after a timeout while it counts all handlers as occupied."""
         if self._owes_idle_report and self._idle > 0 and not self._waiting and self._settlements is not None:
@@ -222,7 +233,7 @@ class Deliveries(Reader):
             batch = [await self.receive(deadline)]
         except TimeoutError:
             return []
-        while len(batch) < count and self._waiting and self._settlements is not None:
+        while len(batch) < count and self._waiting and self._settlements is not None and not self._follows_gap():
             batch.append(self._begin(self._settlements))
         return batch
 
@@ -365,6 +376,8 @@ class Deliveries(Reader):
         self._held.clear()
         self._overrunning.clear()
         self._read_past = 0
+        # The dispatcher repeats these gaps in the next session.
+        self._gaps.clear()
         self._owes_idle_report = False
         if self._settlements is not None:
             self._settlements.close()
@@ -436,6 +449,10 @@ class Deliveries(Reader):
             self.finish(TrunklineError(end.code or "SERVICE_REMOVED", end.message))
 
     def _on_gap_frame(self, gap: Gap) -> None:
+        if gap.reason == "recording" and self._settlements is not None:
+            self._gaps.append((self._settlements.received, gap))
+            self.changed.set()
+            return
         loss = gap if self._position is None else self._position.apply_gap(gap)
         # A range with a count of 0 lists dead letters or scheduled messages, which are not lost (M-99).
         if loss is not None and (loss.count > 0 or loss.first == 0):

@@ -93,6 +93,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** @internal */
   readonly [SELF] = this;
   private readonly waiting = new Fifo<QueueMessage>();
+  /** The gaps of a recording that follow buffered messages, each with the number of deliveries before it. */
+  private readonly gaps = new Fifo<{ readonly gap: GapEvent; readonly place: number }>();
   /** Messages whose processing has started and that are not yet acknowledged or rejected. */
   private readonly unsettled = new Set<QueueMessage>();
   /** Recalled messages whose key waits for the report that their handler has ended. */
@@ -324,18 +326,31 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private drain(): void {
     const { handler } = this;
     if (handler === undefined) {
+      if ((this.loop?.pending ?? 0) > 0) this.reachGaps();
       this.loop?.give();
       return;
     }
     const share = this.target?.share;
     let bytes = 0;
-    while (this.running < this.fields.concurrency && this.waiting.size > 0 && this.slice.admit()) {
+    while (this.running < this.fields.concurrency && this.admit()) {
       const message = this.waiting.shift()!;
       bytes += message.length;
       this.call(handler, message);
     }
     if (bytes > 0) share?.consume(bytes);
     this.reportIdle();
+  }
+
+  /** Called when the application can take a message. Returns whether it gets one now. */
+  private admit(): boolean {
+    if (this.gaps.size > 0) this.reachGaps();
+    return this.waiting.size > 0 && this.slice.admit();
+  }
+
+  /** Emits the gaps that no buffered message precedes. */
+  private reachGaps(): void {
+    while (this.gaps.size > 0 && this.gaps.peek()!.place < (this.waiting.peek()?.place ?? Number.POSITIVE_INFINITY))
+      this.emit('gap', this.gaps.shift()!.gap);
   }
 
   /** @internal Continues after the consumer has yielded to the event loop. */
@@ -416,8 +431,11 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Connects the `for await` iterator to this consumer. */
   private readonly source: LoopSource<QueueMessage> = {
     acknowledges: true,
-    admit: () => this.slice.admit(),
-    caughtUp: () => this.reportIdle(),
+    admit: () => this.admit(),
+    caughtUp: () => {
+      this.reachGaps();
+      this.reportIdle();
+    },
     take: (message) => {
       this.target?.share.consume(message.length);
       try {
@@ -574,6 +592,11 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   gap(gap: GapEvent): void {
+    if (gap.reason === 'recording') {
+      this.gaps.push({ gap, place: this.progress.received });
+      this.drain();
+      return;
+    }
     const loss = this.resumePosition === undefined ? gap : this.resumePosition.applyGap(gap);
     // A gap with a sequence range but a count of 0 lists dead-lettered or scheduled messages, which are not lost.
     if (loss !== undefined && (loss.count > 0 || loss.first === 0)) this.emit('gap', loss);
@@ -600,6 +623,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.target = undefined;
     this.life++;
     for (const message of this.waiting.take()) share?.consume(message.length);
+    // The dispatcher repeats these gaps in the next session.
+    this.gaps.take();
     this.slice.stop();
     // A listener may close the consumer, so it must not run in the middle of this change of state.
     for (const message of this.unsettled) void Promise.resolve().then(() => this.abort(message));

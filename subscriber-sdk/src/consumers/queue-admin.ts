@@ -55,6 +55,8 @@ export interface QueueOptions {
    * letter queue keeps the failed ones, and expired ones are deleted.
    */
   readonly deadLetter?: number | 'drop';
+  /** Consumer groups that exist from the start, so that the queue keeps their messages. Default: none. */
+  readonly groups?: readonly string[];
   /** Limits of the window in which a message with a known `id` is recognized as a duplicate. */
   readonly deduplication?: {
     /** How long an ID is remembered. Default: `"10m"`. */

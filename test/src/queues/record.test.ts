@@ -51,7 +51,7 @@ test('a recorded stream runs without subscribers, and a disconnected group misse
 });
 
 test('a full recording queue does not affect live subscribers', async () => {
-  const system = await startQueueSystem({ maxMessages: 1 }, [{ code: 1, record: QUEUE }]);
+  const system = await startQueueSystem({ maxMessages: 1 }, [{ code: 1, record: { queue: QUEUE, params: 'active' } }]);
   const provider = system.provider();
   provider.provide(1, (request) => {
     for (const text of ['a', 'b', 'c']) request.respond(text);

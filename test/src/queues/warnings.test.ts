@@ -10,25 +10,6 @@ import { until } from '../support/wait.js';
 
 const services = [{ code: 1, name: 'orders', kind: 'queue', storage: 'memory', ackTimeout: '10m' }];
 
-test('an inherited filter is logged once, and the named remedy clears it', async (t) => {
-  const local = await InProcessDaemon.start(t, services);
-  await using client = await connect(local.address, quiet);
-  await using publisher = await connectPublisher(local.address, quiet);
-  const got: string[] = [];
-  const consume = (filter = '') => client.consume(1, { group: 'g', filter }, (message) => void got.push(message.tag));
-  const consumers = [consume('tag == "eu"'), consume(), consume()];
-  await assert.rejects(consume('true').accepted(), /stop all its consumers/);
-  for (const consumer of consumers) await consumer.stop();
-  await Promise.all([consume('true').accepted(), consume().accepted()]);
-  await publisher.publish(1, 'order', { tag: 'us' });
-  await until(() => got.length === 1, 'the order arrives');
-  const warnings = local.logged.filter(({ msg }) => /inherits the filter/.test(String(msg)));
-  assert.deepEqual(
-    warnings.map(({ queue, group, filter }) => [queue, group, filter]),
-    [['orders', 'g', 'tag == "eu"']],
-  );
-});
-
 test('the worker and the dispatcher name session.patience when a job blocks for longer', async (t) => {
   const { daemon } = await startAmqp(t, { services, session: { heartbeat: '100ms', patience: '500ms' } });
   const warnings: string[] = [];

@@ -9,8 +9,9 @@ import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
 const STREAMS = Array.from({ length: 24 }, (_, index) => `${index}`);
 const DRAIN = 5000;
 const LEASE = 6000;
+const PATIENCE = 600_000;
 
-/** Nodes b and c, which take posts while the home, node a, is stopped. */
+/** Nodes b and c, whose posts wait while the home, node a, is stopped. */
 async function withoutHome({ seed = 1, linger = '1m' } = {}) {
   const services = [
     { code: 1, ...pushed, record: 2, linger },
@@ -29,29 +30,30 @@ async function withoutHome({ seed = 1, linger = '1m' } = {}) {
   await system.stop('a');
 
   const accepted = STREAMS.map((): number[] => []);
-  let round = 0;
-  /** Posts one event to each stream, and resolves with the number that were accepted. */
-  const post = async (timeout = 1000) => {
+  let [round, failed] = [0, 0];
+  /** Posts one event to each stream. */
+  const post = async (timeout: number, through?: string) => {
     const number = ++round;
-    const { dispatcher } = [...system.nodes.values()].find((node) => node.process.alive && node.dispatcher.isMember)!;
+    const { dispatcher } =
+      system.nodes.get(through ?? '') ??
+      [...system.nodes.values()].find((node) => node.process.alive && node.dispatcher.isMember)!;
     const message = () => singleMessage({ type: Type.RESPONSE, code: 1 }, Buffer.from(`${number}`));
     const events = STREAMS.map((params) => ({ params, message: message() }));
     const outcomes = await dispatcher.pushes.router!.push(1, events, timeout);
     const taken = accepted.filter((_, at) => outcomes[at] !== 'unowned' && !(outcomes[at] instanceof Error));
     for (const numbers of taken) numbers.push(number);
-    return taken.length;
+    failed += STREAMS.length - taken.length;
   };
-  const postOnce = async (timeout = 1000) => {
-    let count: number | undefined;
-    void post(timeout).then((taken) => (count = taken));
-    await system.world.until(2 * timeout, 10, () => count !== undefined);
-    assert.equal(count, STREAMS.length);
+  /** Node c stays up, so that these posts can outlast the absence of the home. */
+  const postOnce = async () => {
+    void post(PATIENCE, 'c');
+    await system.wait(200);
   };
   const postDuring = async (changes: () => Promise<void>) => {
     let isOver = false;
     void (async () => {
       // A post ends with the process of its node.
-      while (!isOver) await Promise.all([Promise.race([post(), system.sleep(1100)]), system.sleep(100)]);
+      while (!isOver) await Promise.all([Promise.race([post(1000), system.sleep(1100)]), system.sleep(100)]);
     })();
     await changes();
     isOver = true;
@@ -66,6 +68,7 @@ async function withoutHome({ seed = 1, linger = '1m' } = {}) {
     return numbers;
   };
   const unrecorded = () => counters.reduce((sum, each) => sum + each.unrecorded, 0);
+  /** Checks that each confirmed event is stored, in order. Returns the number of posts that have failed. */
   const assertComplete = async () => {
     for (const [at, numbers] of (await stored()).entries()) {
       assert.deepEqual(
@@ -74,8 +77,9 @@ async function withoutHome({ seed = 1, linger = '1m' } = {}) {
       );
     }
     assert.equal(unrecorded(), 0);
+    return failed;
   };
-  return { system, start, postOnce, postDuring, stored, unrecorded, assertComplete };
+  return { system, start, postOnce, postDuring, stored, accepted, assertComplete };
 }
 
 for (let seed = 1; seed <= Number(process.env.RECORDING_SEEDS ?? 2); seed++) {
@@ -104,7 +108,7 @@ test('streams move, take posts and expire during a long absence of the home, and
     await start(node);
   }
   await postOnce();
-  await assertComplete();
+  assert.equal(await assertComplete(), 0);
 });
 
 test('a stopping owner waits for a home that returns within drain', async () => {
@@ -114,37 +118,37 @@ test('a stopping owner waits for a home that returns within drain', async () => 
   await system.wait(DRAIN / 2);
   await postOnce();
   await start('a');
-  await assertComplete();
+  assert.equal(await assertComplete(), 0);
 });
 
-test('drain bounds the wait for a home, and exactly the lost events are counted', async () => {
-  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+test('drain bounds the wait for a home, and exactly the posts of the lost events fail', async () => {
+  const { system, start, postOnce, accepted, assertComplete } = await withoutHome();
   await postOnce();
   const before = system.world.now;
   await system.stop('b');
   assert.ok(system.world.now - before < DRAIN + 500);
   await start('a');
-  assert.ok(unrecorded() > 0);
-  assert.equal((await stored()).flat().length + unrecorded(), STREAMS.length);
+  const failed = await assertComplete();
+  assert.ok(failed > 0);
+  assert.equal(accepted.flat().length + failed, STREAMS.length);
 });
 
 test('an old owner that cannot reach the home delays the recording for a limited time, and keeps its order', async () => {
-  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+  const { system, start, postOnce, accepted, assertComplete } = await withoutHome();
   await postOnce();
   system.network.block('a', 'b');
   await start('a');
   await system.wait(3 * LEASE);
-  assert.ok(unrecorded() > 0);
   system.network.unblock('a', 'b', true);
   await system.wait(3 * LEASE);
   await postOnce();
-  const numbers = await stored();
-  assert.deepEqual(new Set(numbers.map(String)), new Set(['1,2', '2']));
-  assert.equal(numbers.flat().length + unrecorded(), 2 * STREAMS.length);
+  const failed = await assertComplete();
+  assert.deepEqual(new Set(accepted.map(String)), new Set(['1,2', '2']));
+  assert.equal(accepted.flat().length + failed, 2 * STREAMS.length);
 });
 
-test('the crash of a node with a backlog is reported once, and does not hold the recording back', async () => {
-  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+test('the crash of a node with a backlog fails its posts, and does not hold the recording back', async () => {
+  const { system, start, postOnce, accepted, assertComplete } = await withoutHome();
   await postOnce();
   await start('d');
   await system.wait(SETTLED);
@@ -152,8 +156,9 @@ test('the crash of a node with a backlog is reported once, and does not hold the
   await system.wait(2 * LEASE);
   await postOnce();
   await start('a');
-  assert.deepEqual(new Set((await stored()).map(String)), new Set(['1,2', '2']));
-  assert.equal(unrecorded(), 1);
+  const failed = await assertComplete();
+  assert.deepEqual(new Set(accepted.map(String)), new Set(['1,2', '2']));
+  assert.equal(accepted.flat().length + failed, 2 * STREAMS.length);
 });
 
 test('a returning home is ready only when it has stored the buffers, and then stays ready', async () => {
@@ -191,20 +196,20 @@ test('buffered events outlast an outage of the lease store in which no node is e
   await system.wait(SETTLED);
   await postOnce();
   await start('a');
-  await assertComplete();
+  assert.equal(await assertComplete(), 0);
 });
 
-test('an evicted node counts its buffered events as lost, and does not store them after newer ones', async () => {
-  const { system, start, postOnce, stored, unrecorded } = await withoutHome();
+test('an evicted node fails the posts of its buffered events, and does not store them after newer ones', async () => {
+  const { system, start, postOnce, accepted, assertComplete } = await withoutHome();
   await postOnce();
   system.log.cut('b');
   await system.wait(LEASE);
   await start('a');
   await postOnce();
   system.log.restore('b');
-  const numbers = await stored();
-  assert.deepEqual(new Set(numbers.map(String)), new Set(['1,2', '2']));
-  assert.ok(numbers.flat().length + unrecorded() >= 2 * STREAMS.length);
+  const failed = await assertComplete();
+  assert.deepEqual(new Set(accepted.map(String)), new Set(['1,2', '2']));
+  assert.equal(accepted.flat().length + failed, 2 * STREAMS.length);
 });
 
 test('the move of a recorded stream to a home that has just restarted is counted', async () => {

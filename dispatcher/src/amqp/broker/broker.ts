@@ -1,5 +1,5 @@
 import { type Log, type Random, TrunklineError } from '@trunkline/proto/internal';
-import type { Confirm, QueueEntry, QueueName, Queues } from '../../queues/index.js';
+import type { Confirm, Queue, QueueEntry, QueueName, Queues } from '../../queues/index.js';
 import { AmqpError } from '../codec/reply.js';
 import { BrokerConnectionImpl } from './connection.js';
 import { type BrokerContext, type BrokerLimits, brokerLimits } from './context.js';
@@ -167,12 +167,14 @@ export class Broker implements BrokerPort, BrokerContext {
    * Publishes a message in Trunkline's own format to an exchange, with the message key as the routing key. The publish
    * is confirmed even if no queue matches.
    * @param admits Called with the destination queues. After a result of false, the message is not published or confirmed.
+   * @param refusedBy Called for each queue that refuses the message.
    */
   publishTo(
     { vhost, name }: QueueName,
     message: Uint8Array,
     confirm: Confirm,
     admits?: (queues: readonly AmqpQueue[]) => boolean,
+    refusedBy?: (queue: Queue) => void,
   ): void {
     const host = this.vhosts.get(vhost);
     const exchange = host?.exchanges.get(name);
@@ -189,7 +191,14 @@ export class Broker implements BrokerPort, BrokerContext {
     }
     if (admits?.(queues) === false) return;
     const messages = { buffer: stored, start: 0, end: stored.length, count: 1, number: 0, priority: 0 };
-    fanOut(queues, messages, confirm);
+    fanOut(queues, messages, confirm, refusedBy && ((queue) => refusedBy(recordedIn(queue))));
+  }
+
+  /** Returns the queues that an exchange can route a recorded response to. */
+  queuesOf({ vhost, name }: QueueName): Queue[] {
+    const host = this.vhosts.get(vhost);
+    const exchange = host?.exchanges.get(name);
+    return exchange === undefined ? [] : host!.router.reachable(exchange).map(recordedIn);
   }
 
   // ---- Persistence ----
@@ -246,3 +255,6 @@ export class Broker implements BrokerPort, BrokerContext {
     throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${place}: the limit of ${bound} ${what} is reached`);
   }
 }
+
+/** Recorded responses have the lowest priority. */
+const recordedIn = ({ levels }: AmqpQueue): Queue => levels.at(-1)!.queue;

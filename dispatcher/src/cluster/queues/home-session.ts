@@ -236,7 +236,8 @@ export class HomeSession implements QueueProxy, NodeSessionEvents {
       return;
     }
     if (type === Type.RECALL) consumer.markSettled(home.decode(payload.recall, message, 0)?.ranges ?? []);
-    const isLoss = type === Type.GAP && home.decode(payload.gap, message, 0)?.count !== 0;
+    const gap = type === Type.GAP ? home.decode(payload.gap, message, 0) : undefined;
+    const isLoss = gap !== undefined && (gap.count > 0 || gap.first === 0);
     const feature = type === Type.TIMESTAMP ? 'timestamp' : 'recall';
     if (isLoss || session.peerHas(feature)) this.waiting.send(session, { bytes: message, count: 0 });
   }

@@ -1,15 +1,11 @@
 import { Fifo } from '@trunkline/proto/internal';
 import type { RecordDefinition } from '../../routing/service.js';
+import type { LossReason, RecordedPost } from '../../streams/recorder.js';
 
 /** Heap size of a buffered response's objects, in bytes. */
 const RESPONSE_OVERHEAD = 256;
 /** Maximum size of the responses that wait for one home without backpressure, in bytes. */
 const MAX_BACKLOG = 16 * 1024 * 1024;
-
-export interface LossReason {
-  readonly code: string;
-  readonly message: string;
-}
 
 /** Consecutive responses of one stream on their way into a queue or exchange. */
 export interface RecordedBatch {
@@ -19,8 +15,10 @@ export interface RecordedBatch {
   readonly messages: readonly Uint8Array[];
   /** Whether the batch holds tombstones that this node has derived from a stream of another owner. */
   readonly isDerived: boolean;
-  /** Whether the batch holds posted events, which nobody would send again. */
-  readonly isPushed: boolean;
+  /** Whether the batch holds a marker. It is never given up, because a late gap is better than none. */
+  readonly isMarker: boolean;
+  /** Set if the batch holds a posted event. */
+  readonly post: RecordedPost | undefined;
   /** The latest revision of the lease store that this node had read when the responses arrived. */
   revision: number;
   /** Returns the provider's flow-control credit. Undefined once that has happened. */
@@ -104,6 +102,7 @@ export class RecordingBacklog {
 
   /** Gives a batch up. One that is in flight is lost only if that attempt fails. */
   discard(batch: RecordedBatch, reason: LossReason): void {
+    if (batch.isMarker) return;
     if (this.inFlight.has(batch)) this.inFlight.set(batch, reason);
     else this.remove(batch, reason);
   }

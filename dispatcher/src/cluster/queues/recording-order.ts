@@ -7,8 +7,9 @@
 // 3. The old owner lifts the barrier when its responses are stored or given up.
 //
 // Nothing holds back the responses behind the lowest barrier, so nodes cannot wait for each other in a cycle.
+import type { LossReason } from '../../streams/recorder.js';
 import type { StreamRouter } from '../streams/stream-router.js';
-import type { LossReason, RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import type { RecordedBatch, RecordingBacklog } from './recording-backlog.js';
 
 /** Number of lease durations for which a barrier stays without progress. A dead home's lease expires sooner. */
 const PATIENCE_LEASES = 2;
@@ -49,10 +50,10 @@ export class RecordingOrder {
    * Whether posted events have to wait for the fate of this node's lease. If it is renewed, as after a restart of NATS,
    * no other node has owned their stream.
    */
-  private isUndecided({ code, params, isPushed }: RecordedBatch): boolean {
+  private isUndecided({ code, params, post }: RecordedBatch): boolean {
     const { router } = this;
     return (
-      isPushed &&
+      post !== undefined &&
       router.membership.state === 'member' &&
       !this.isAwaited &&
       router.ownerOf(code, params) === router.self
@@ -81,7 +82,7 @@ export class RecordingOrder {
     const { revision } = router.membership;
     if (released.size === 0) this.progressAt = this.now();
     for (const batch of this.backlog.batches) {
-      if (batch.isDerived || released.has(batch) || router.isHere(batch.code, batch.params)) continue;
+      if (batch.isDerived || batch.isMarker || released.has(batch) || router.isHere(batch.code, batch.params)) continue;
       released.set(batch, revision);
       counts.set(revision, (counts.get(revision) ?? 0) + 1);
     }

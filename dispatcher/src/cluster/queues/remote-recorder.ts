@@ -1,6 +1,8 @@
 import {
+  HEADER_BYTES,
   hasGoodHeaders,
   joinBytes,
+  knownCode,
   OFFSET,
   readU32,
   Timer,
@@ -9,8 +11,10 @@ import {
   writeU32,
 } from '@trunkline/proto/internal';
 import { sleep } from '../../core/waiting.js';
+import type { PublishRefusal } from '../../queues/index.js';
 import type { RecordDefinition } from '../../routing/service.js';
-import type { Recording, RemoteRecording } from '../../streams/recorder.js';
+import type { LossReason, RecordedPost, Recording, RemoteRecording } from '../../streams/recorder.js';
+import type { RecordedRun } from '../../streams/recording-targets.js';
 import type { Stream } from '../../streams/stream.js';
 import type { ClusterHost } from '../cluster-node.js';
 import { spans } from '../membership/owner-table.js';
@@ -32,6 +36,17 @@ const MAX_RUN = 64 * 1024;
 const OVERFLOW = { code: 'DISCONNECTED', message: 'the home node is unavailable, and the buffer for it is full' };
 const CUT_OFF = { code: 'DISCONNECTED', message: 'responses may have been missed while this node had no lease' };
 const STOPPED = { code: 'SHUTTING_DOWN', message: 'this node has stopped before the home node stored the responses' };
+const EXPIRED = { code: 'TIMEOUT', message: 'the home node has not confirmed the event within the timeout' };
+
+/** The messages of a run that the home has refused, by index. */
+type Refusals = [index: number, refusal: PublishRefusal][];
+
+const asRefusal = ({ code, message }: LossReason): PublishRefusal => ({
+  // The home may have stored an event that a stopping node gives up.
+  code: code === STOPPED.code ? 'DISCONNECTED' : knownCode(code, 'REFUSED'),
+  message,
+  retryable: true,
+});
 
 /** What this node knows about a fixed home, or about the home of the replicated queues. */
 interface Target {
@@ -42,6 +57,10 @@ interface Target {
   node: string | undefined;
   /** The last time at which it had moved, or was unreachable after having been reached. */
   disturbedAt: number;
+  /** The service codes whose newest batch is a waiting marker, with that batch. */
+  readonly markers: Map<number, RecordedBatch>;
+  /** The batches of the posts that wait for their outcome. */
+  readonly posts: Set<RecordedBatch>;
 }
 
 /**
@@ -59,6 +78,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   private reviewed = { change: -1, isAlone: false };
   /** Time after which a node that is shutting down no longer waits for a home, in ms. */
   private deadline = Number.POSITIVE_INFINITY;
+  private isClosed = false;
   private readonly timer = new Timer(this);
 
   constructor(
@@ -82,18 +102,28 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   }
 
   private addTarget(name: string): Target {
-    const { core, recorder } = this.host;
+    const { core } = this.host;
     const events: BacklogEvents = {
       store: (batches) => this.deliver(batches),
       removed: (batch, loss) => {
-        if (loss !== undefined) recorder.refused(batch.code, batch.messages.length, loss);
+        target.posts.delete(batch);
+        if (target.markers.get(batch.code) === batch) target.markers.delete(batch.code);
         order.removed(batch);
+        if (loss !== undefined) this.giveUp(batch, loss);
       },
     };
     const backlog = new RecordingBacklog(events, Math.min(MAX_RUN, core.context.limits.maxMessage));
     const order: RecordingOrder = new RecordingOrder(name, backlog, this.router, () => core.now());
     order.readBarriers();
-    const target = { name, backlog, order, node: this.reach(name), disturbedAt: Number.NEGATIVE_INFINITY };
+    const target: Target = {
+      name,
+      backlog,
+      order,
+      node: this.reach(name),
+      disturbedAt: Number.NEGATIVE_INFINITY,
+      markers: new Map(),
+      posts: new Set(),
+    };
     this.targets.set(name, target);
     return target;
   }
@@ -119,25 +149,60 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
 
   // ---- Storing ----
 
-  store(
-    { code, params, upstreams, isPushed }: Stream,
-    record: RecordDefinition,
-    messages: readonly Uint8Array[],
-    release: () => void,
-  ): void {
-    const target = this.targetOf(record);
+  store(stream: Stream, record: RecordDefinition, messages: readonly Uint8Array[], release: () => void): void {
+    const { code, params, firstUpstream } = stream;
+    const isDerived = this.router.isRemote(firstUpstream?.provider);
+    this.add({ ...this.newBatch(code, record, messages), params, isDerived, release });
+  }
+
+  post({ code, params }: Stream, record: RecordDefinition, message: Uint8Array, post: RecordedPost): void {
+    this.add({ ...this.newBatch(code, record, [message]), params, post });
+  }
+
+  mark(code: number, record: RecordDefinition, marker: Uint8Array): void {
+    const { backlog, markers } = this.targetOf(record);
+    const waiting = backlog.state === 'stalled' ? markers.get(code)?.messages[0] : undefined;
+    // A loss that directly follows another adds nothing, so a full backlog stays bounded.
+    if (this.isClosed || waiting?.length === HEADER_BYTES) return;
+    this.add({ ...this.newBatch(code, record, [marker]), isMarker: true });
+  }
+
+  private newBatch(code: number, record: RecordDefinition, messages: readonly Uint8Array[]): RecordedBatch {
+    const { revision } = this.router.membership;
+    return {
+      code,
+      params: '',
+      record,
+      messages,
+      isDerived: false,
+      isMarker: false,
+      post: undefined,
+      revision,
+      release: undefined,
+    };
+  }
+
+  private add(batch: RecordedBatch): void {
+    const target = this.targetOf(batch.record);
+    const { backlog, markers, posts } = target;
     this.follow(target);
-    if (target.backlog.isFull) {
-      this.host.recorder.refused(code, messages.length, OVERFLOW);
-      release();
+    if (backlog.isFull && !batch.isMarker) {
+      this.giveUp(batch, OVERFLOW);
+      batch.release?.();
       return;
     }
-    const { revision } = this.router.membership;
-    const isDerived = this.router.isRemote(upstreams[0]?.provider);
-    target.backlog.add({ code, params, record, messages, isDerived, isPushed, revision, release });
+    if (batch.isMarker) markers.set(batch.code, batch);
+    else markers.delete(batch.code);
+    if (batch.post !== undefined) posts.add(batch);
+    backlog.add(batch);
     // An idle backlog has not tried a new home yet.
-    if (target.node !== undefined && target.backlog.batches.size === 1) target.backlog.resume();
-    if (target.backlog.isFull) this.recordingsChanged();
+    if (target.node !== undefined && backlog.batches.size === 1) backlog.resume();
+    if (backlog.isFull) this.recordingsChanged();
+  }
+
+  private giveUp({ code, messages, isMarker, post }: RecordedBatch, reason: LossReason): void {
+    if (post !== undefined) post.settle(asRefusal(reason));
+    else if (!isMarker) this.host.recorder.lost(code, messages.length, reason);
   }
 
   private follow(target: Target): void {
@@ -154,30 +219,50 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     const { code, record } = batches[0]!;
     const messages = batches.flatMap((batch) => batch.messages);
     const home = this.homeOf(record);
-    if (home === undefined) return this.storeHere(code, record, messages);
-    const bytes = joinBytes(messages);
-    writeU32(bytes, OFFSET.code, code);
+    let refusals: Refusals | undefined;
     try {
-      await this.calls.call(home, 'record', bytes);
+      const isPushed = batches.every(({ post }) => post !== undefined);
+      refusals = await (home === undefined
+        ? this.storeHere(code, { record, messages, isPushed })
+        : this.storeAt(home, code, messages));
     } catch (error) {
       if ((error as TrunklineError).code === 'DISCONNECTED') return false;
-      this.host.recorder.refused(code, messages.length, error as TrunklineError);
+      for (const batch of batches) this.giveUp(batch, error as TrunklineError);
+      return true;
+    }
+    if (refusals === undefined) return false;
+    const refused = new Map(refusals);
+    let index = 0;
+    for (const { post, messages } of batches) {
+      post?.settle(refused.get(index));
+      index += messages.length;
     }
     return true;
   }
 
-  /** Resolves with false if this node is not the home yet, or has ceased to be before the responses were stored. */
-  private storeHere(code: number, record: RecordDefinition, messages: readonly Uint8Array[]): Promise<boolean> {
+  private async storeAt(home: string, code: number, messages: readonly Uint8Array[]): Promise<Refusals> {
+    const bytes = joinBytes(messages);
+    writeU32(bytes, OFFSET.code, code);
+    return JSON.parse(new TextDecoder().decode(await this.calls.call(home, 'record', bytes)));
+  }
+
+  /** Resolves with undefined if this node is not the home yet, or has ceased to be before the messages were stored. */
+  private storeHere(code: number, run: RecordedRun): Promise<Refusals | undefined> {
     const { recorder } = this.host;
-    const isHome = () => this.homeOf(record) === undefined && !recorder.awaitsBroker(record);
+    const isHome = () => this.homeOf(run.record) === undefined && !recorder.awaitsBroker(run.record);
     return new Promise((resolve) => {
       if (!isHome()) {
-        resolve(false);
+        resolve(undefined);
         return;
       }
-      recorder.store(record, messages, {
-        refused: (count, reason) => (isHome() ? recorder.refused(code, count, reason) : resolve(false)),
-        done: () => resolve(true),
+      const refusals: Refusals = [];
+      recorder.targets.store(run, {
+        refused: (index, refusal) => {
+          if (!isHome()) resolve(undefined);
+          else if (!run.isPushed) recorder.countLoss(code, 1, refusal);
+          refusals.push([index, { code: refusal.code, message: refusal.message, retryable: refusal.retryable }]);
+        },
+        done: () => resolve(refusals),
       });
     });
   }
@@ -186,7 +271,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   private async storeForNode(bytes: Uint8Array): Promise<Uint8Array> {
     const { registry, core } = this.host;
     const code = readU32(bytes, OFFSET.code);
-    const record = registry.service(code)?.definition.record;
+    const { record, push = false } = registry.service(code)?.definition ?? {};
     if (record === undefined)
       throw new TrunklineError('UNKNOWN_SERVICE', `the home node does not record service ${code}`);
     if (!hasGoodHeaders(bytes, bytes.length)) throw new TrunklineError('BATCH_INVALID');
@@ -194,8 +279,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     for (let at = 0; at < bytes.length; at += readU32(bytes, at)) {
       messages.push(bytes.subarray(at, at + readU32(bytes, at)));
     }
-    if (core.stopping || !(await this.storeHere(code, record, messages))) throw unavailableError(this.router.self);
-    return new Uint8Array(0);
+    const refusals = core.stopping ? undefined : await this.storeHere(code, { record, messages, isPushed: push });
+    if (refusals === undefined) throw unavailableError(this.router.self);
+    return new TextEncoder().encode(JSON.stringify(refusals));
   }
 
   // ---- Moves ----
@@ -230,7 +316,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
       const { record, from, to } = definition;
       if (record === undefined) continue;
       const wasServed = spans(codes, from) || codes.some((code) => code >= from && code <= to);
-      if (wasServed || barriers.length > 0) host.recorder.refused(from, 1, { code: 'DISCONNECTED', message });
+      if (wasServed || barriers.length > 0) host.recorder.suspectLoss(from, { code: 'DISCONNECTED', message });
     }
   }
 
@@ -266,6 +352,8 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     if (hasChanged || isAlone || (backlog.state === 'stalled' && node !== undefined))
       order.dropSuperseded(isAlone && node === undefined);
     if (core.now() >= this.deadline) order.giveUp(STOPPED);
+    // The sender of a post that has timed out repeats it.
+    for (const batch of target.posts) if (batch.post!.deadline <= core.now()) backlog.discard(batch, EXPIRED);
     order.checkProgress(nodes.get(homes().resolve(name)) !== undefined, this.lease);
     order.readBarriers();
     if (order.awaitsLease) return;
@@ -285,7 +373,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
       this.follow(this.targetOf(record));
       if (before === router.self) {
         const lacksHome = this.targetOf(record).disturbedAt > host.core.now() - this.lease;
-        if (hasReturned && lacksHome) host.recorder.refused(code, 1, CUT_OFF);
+        if (hasReturned && lacksHome) host.recorder.suspectLoss(code, CUT_OFF);
         // A home that has just started does not know that the stream had an owner before.
         else if (lacksHome && owner !== before && owner === this.homeOf(record) && owner !== undefined)
           host.recorder.moved(code);
@@ -330,6 +418,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   }
 
   close(): void {
+    this.isClosed = true;
     this.host.core.context.timers.stop(this.timer);
     for (const { backlog } of this.targets.values()) backlog.close(STOPPED);
   }

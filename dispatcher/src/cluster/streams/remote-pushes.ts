@@ -63,7 +63,7 @@ export class RemotePushes implements PushRouter {
   ) {
     for (const perUser of [undefined, true] as const)
       calls.serve(callKindOf(perUser), async (request) =>
-        encoder.encode(JSON.stringify(this.receive(request, perUser))),
+        encoder.encode(JSON.stringify(await this.receive(request, perUser))),
       );
   }
 
@@ -187,13 +187,14 @@ export class RemotePushes implements PushRouter {
     events: readonly PushedEvent[],
     deadline: number,
   ): Promise<PushOutcome[]> {
-    if (node === this.router.self) return this.accept(code, events);
+    if (node === this.router.self) return this.accept(code, events, deadline);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
     const { perUser } = events[0]!;
     this.awaitedCalls++;
     try {
       this.checkBacklog(node, code, events.length);
-      const reply = await this.call(node, code, callKindOf(perUser), encodeEvents(code, events), deadline);
+      const timeout = Math.ceil(deadline - this.host.core.now());
+      const reply = await this.call(node, code, callKindOf(perUser), encodeEvents(code, timeout, events), deadline);
       const answers: Answer[] = JSON.parse(decoder.decode(reply));
       return answers.map((answer) =>
         answer !== 'unowned' && 'code' in answer
@@ -211,9 +212,13 @@ export class RemotePushes implements PushRouter {
   }
 
   /** Posts wait while NATS is silent, because another node may already own their streams. */
-  private accept(code: number, events: readonly PushedEvent[]): PushOutcome[] {
-    const { isUnheard } = this.router.membership;
-    return events.map((event) => (isUnheard ? 'unowned' : this.host.pushes.accept(code, event)));
+  private accept(
+    code: number,
+    events: readonly PushedEvent[],
+    deadline: number,
+  ): PushOutcome[] | Promise<PushOutcome[]> {
+    if (this.router.membership.isUnheard) return events.map(() => 'unowned');
+    return this.host.pushes.acceptAll(code, events, deadline);
   }
 
   private call(
@@ -258,21 +263,22 @@ export class RemotePushes implements PushRouter {
     });
   }
 
-  private receive(request: Uint8Array, perUser: PushedEvent['perUser']): Answer[] {
-    const { registry } = this.host;
+  private async receive(request: Uint8Array, perUser: PushedEvent['perUser']): Promise<Answer[]> {
+    const { registry, core } = this.host;
     const code = readU32(request, 0);
     if (!registry.service(code)?.definition.push) {
       const { message } = notPushed(code, ` on node ${this.router.self}, which owns the stream`);
       throw new TrunklineError('NOT_PROVIDED', message, { retryable: true });
     }
     const events: PushedEvent[] = [];
-    for (let at = 4; at < request.length; ) {
+    for (let at = 8; at < request.length; ) {
       const start = at + 4 + readU32(request, at);
       const params = paramsKey(request.subarray(at + 4, start));
       at = start + readU32(request, start);
       events.push({ params, message: request.subarray(start, at), perUser });
     }
-    return this.accept(code, events).map((outcome) =>
+    const outcomes = await this.accept(code, events, core.now() + readU32(request, 4));
+    return outcomes.map((outcome) =>
       outcome instanceof TrunklineError
         ? { code: outcome.code, message: outcome.message, retryable: outcome.retryable }
         : outcome,
@@ -280,9 +286,9 @@ export class RemotePushes implements PushRouter {
   }
 }
 
-function encodeEvents(code: number, events: readonly PushedEvent[]): Uint8Array {
+function encodeEvents(code: number, timeout: number, events: readonly PushedEvent[]): Uint8Array {
   const parts = events.flatMap(({ params, message }) => [u32(params.length), keyBytes(params), message]);
-  return joinBytes([u32(code), ...parts]);
+  return joinBytes([u32(code), u32(timeout), ...parts]);
 }
 
 function u32(value: number): Uint8Array {

@@ -116,8 +116,9 @@ export class Post {
       if (core.bulkTasks.behind) await core.bulkTasks.settled();
       const start = sequences.length;
       const slice = events.slice(start, start + sliceLength(core, events, start));
-      if (pushes.router === undefined) for (const event of slice) this.count(pushes.accept(code, event));
-      else for (const outcome of await pushes.router.push(code, slice, deadline - core.now())) this.count(outcome);
+      const outcomes =
+        pushes.router?.push(code, slice, deadline - core.now()) ?? pushes.acceptAll(code, slice, deadline);
+      for (const outcome of Array.isArray(outcomes) ? outcomes : await outcomes) this.count(outcome);
     }
   }
 

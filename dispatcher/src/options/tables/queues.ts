@@ -1,6 +1,6 @@
 import type { TrunklineError } from '@trunkline/proto';
 import { BACKOFF_TITLE, type Backoff, backoff } from '../backoff.js';
-import { defaultsOf, either, section, shorthand } from '../containers.js';
+import { defaultsOf, distinct, either, list, section, shorthand } from '../containers.js';
 import type { InputOf, ValueOf } from '../option.js';
 import { maxQueueSize, parseDuration } from '../units.js';
 import {
@@ -11,6 +11,7 @@ import {
   durationOrZero,
   integer,
   nodeName,
+  nonEmpty,
   queueCode,
   rate,
   size,
@@ -18,6 +19,10 @@ import {
 
 /** Upper limit of the durations that apply to stored messages. Their timers wake up earlier and wait again. */
 const MAX_RETENTION = parseDuration('36500d')!;
+
+/** Maximum number of named consumer groups of a queue. */
+export const MAX_GROUPS = 10_000;
+export const MAX_GROUP_NAME = 255;
 
 const retryBackoff = backoff('5s', '1h');
 export const queueRetryForms = [choice(['immediate']), retryBackoff] as const;
@@ -40,6 +45,13 @@ export const queueOptions = {
     'Age at which messages are deleted without being dead-lettered. It counts from the end of a delay. `"0s"` disables the age limit.',
     MAX_RETENTION,
   ).default('0s'),
+  groups: list(
+    'a list of group names',
+    '[Consumer groups](queues.md#consumer-groups) that exist from the start, so that the queue keeps their messages until their first consumer connects.',
+    nonEmpty(`a name of 1 to ${MAX_GROUP_NAME} characters`, '').with({ maxLength: MAX_GROUP_NAME }),
+  )
+    .with({ ...distinct, maxItems: MAX_GROUPS })
+    .orElse([]),
   retain: durationOrZero(
     'Minimum time to keep a message, even after all consumer groups have processed it, so that new groups can replay it. The size and age limits take precedence.',
     MAX_RETENTION,
@@ -128,7 +140,7 @@ export const queueDefaults: QueueOptions = queueSection.read(undefined);
 
 /** Default queue options. By default, a queue has no message count limit and names no dead letter queue. */
 export const queueOptionDefaults = defaultsOf(queueOptions) as Readonly<
-  Omit<Required<QueueOptionsInput>, 'maxMessages' | 'deadLetter'>
+  Omit<Required<QueueOptionsInput>, 'maxMessages' | 'groups' | 'deadLetter'>
 >;
 
 /** Name of the consumer group that all AMQP consumers of a queue share. Trunkline consumers can join the group too. */

@@ -235,18 +235,19 @@ export const ownServiceOptions = {
     '`"arrival"` sends calls to each provider [in order of arrival](calls.md#keeping-calls-in-order), even under overload. Without it, an overloaded service serves its newest calls first.',
   ),
   record: shorthand(
-    'the service code of a queue, or {"queue": CODE, "params": [PARAMS, …]}, or the same with "exchange": NAME and "vhost": NAME',
+    'the service code of a queue, or {"queue": CODE, "params": [PARAMS, …] or "active"}, or the same with "exchange": NAME and "vhost": NAME',
     'The queue or exchange in which the responses are also [recorded](configuration.md#recording).',
     'queue',
     {
       queue: queueCode('Service code of the queue that responses are recorded to.'),
       exchange: amqpName('AMQP exchange that responses are recorded to. The key of each response is its routing key.'),
       vhost: amqpName('Virtual host of the exchange.').default('/'),
-      params: list(
-        'a list of params',
-        'Params of the requests that stay subscribed upstream for recording, even without subscribers.',
-        plain<unknown>('Params of one recorded request, as any JSON value.'),
-      ).orElse([]),
+      params: either(
+        'a list of params, or "active"',
+        'Params of the requests that stay subscribed upstream for recording, or `"active"` to record streams only while they have subscribers. Required unless the service is pushed.',
+        list('a list of params', '', plain<unknown>('Params of one recorded request, as any JSON value.')),
+        choice(['active']),
+      ),
     },
   ),
 };

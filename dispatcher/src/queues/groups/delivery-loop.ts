@@ -113,6 +113,7 @@ export class DeliveryLoop {
     if (!this.hasYielded && !this.reader.isWaiting) this.expiredAtRest = this.group.expired;
     this.reader.rest();
     this.group.readyMessages.check();
+    this.group.losses.reportRecorded();
     if (this.group.members.length < 2 || this.group.rules.deal !== 'share' || this.closed) return;
     this.rebalancer ??= new Rebalancer(this.group);
     this.rebalancer.watch();

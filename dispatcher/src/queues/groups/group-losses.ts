@@ -1,11 +1,17 @@
 import type { Range } from '../ranges.js';
+import { GapCursor } from '../recorded-gaps.js';
 import type { Group } from './group.js';
 import type { LostMessages } from './group-record.js';
 
-/** Reports the messages that were deleted before a group received them, at once or to its next consumers. */
+/**
+ * Reports the messages that were deleted before a group received them, at once or to its next consumers, and the gaps
+ * of a recording.
+ */
 export class GroupLosses {
   /** Reported one by one, because a consumer without a group still waits for the messages between them. */
   private missed: Range[] | undefined = undefined;
+  /** The number of the last gap of a recording before a group that has started at the end of the queue. */
+  private skippedGap = 0;
 
   constructor(
     private readonly group: Group,
@@ -21,6 +27,23 @@ export class GroupLosses {
     }));
     if (!isNamed) this.missed = missed;
     else for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
+  }
+
+  skipRecorded(): void {
+    this.skippedGap = this.group.queue.gaps?.before(Number.POSITIVE_INFINITY)?.number ?? 0;
+  }
+
+  /** A gap has no acknowledgement, so each new consumer learns of it until the group has finished the following message. */
+  newGapCursor(): GapCursor {
+    const { queue, position } = this.group;
+    return new GapCursor(queue, Math.max(this.skippedGap, queue.gaps?.before(position)?.number ?? 0));
+  }
+
+  /** Reports the gaps that the group has reached, which no delivery may follow for long. */
+  reportRecorded(): void {
+    const { queue, states, members, next } = this.group;
+    if (queue.gaps === undefined || states.readyCount + states.heldCount > 0) return;
+    for (const { port } of members) port.reached?.(next);
   }
 
   /** See `Group.skipTo`. */

@@ -47,6 +47,8 @@ export interface MemberPort {
   askToHandBack?(): void;
   /** Reports that the queue dropped `count` messages in the range before any consumer of the group received them. */
   lost(count: number, first: number, last: number, reason: string): void;
+  /** Reports that the group has no earlier message to deliver now. Called only if the queue has the gaps of a recording. */
+  reached?(sequence: number): void;
   /** Tells a consumer without a group that later messages will overtake this one, which is scheduled or has expired. */
   scheduled?(sequence: number): void;
   /** Reports that the queue or group no longer exists. No further messages follow. */

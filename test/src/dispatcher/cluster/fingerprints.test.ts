@@ -19,7 +19,16 @@ const file = {
   services: [
     { code: 1 },
     { code: 6, upstream: 'each' },
-    { code: 2, staleAfter: '1s', cache: '1s', deadline: '1h', retry: true, params: {}, record: 4, keep: 'lastPerKey' },
+    {
+      code: 2,
+      staleAfter: '1s',
+      cache: '1s',
+      deadline: '1h',
+      retry: true,
+      params: {},
+      record: { queue: 4, params: 'active' },
+      keep: 'lastPerKey',
+    },
     { code: 3, source: { name: 'api', path: '/x', every: '1m' } },
     { code: 5, kind: 'queue', storage: 'memory', home: 'c' },
     { code: 4, kind: 'queue', maxDeliveries: 3, retry: { maxDelay: '1m' }, amqp: 'jobs' },

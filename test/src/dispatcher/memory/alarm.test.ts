@@ -222,7 +222,9 @@ for (const storage of ['disk', 'memory']) {
 }
 
 test('recording into a blocked queue pauses the providers, and stops when their credit exceeds its share', async () => {
-  const { system, memory, counters, queue } = await startNativeAlarm({}, [{ code: 1001, record: { queue: MEMORY } }]);
+  const { system, memory, counters, queue } = await startNativeAlarm({}, [
+    { code: 1001, record: { queue: MEMORY, params: 'active' } },
+  ]);
   const client = system.client();
   // Each provider has a receive window of 4 MiB, and leaves once it has used it.
   for (let id = 0; id < 20; id++) {

@@ -157,7 +157,12 @@ for (const [link, start] of links) {
 const needsAll: readonly (readonly [string, object, SubscribeOptions, object[]])[] = [
   ['a group', {}, { return: 'group', group: 'workers' }, []],
   ['a ring', { keep: { ring: 100 } }, {}, []],
-  ['a recording', { record: { queue: 9 } }, { overflow: 'latest' }, [{ code: 9, kind: 'queue', storage: 'memory' }]],
+  [
+    'a recording',
+    { record: { queue: 9, params: 'active' } },
+    { overflow: 'latest' },
+    [{ code: 9, kind: 'queue', storage: 'memory' }],
+  ],
 ];
 
 for (const [what, atEdge, options, others] of needsAll) {

@@ -31,7 +31,7 @@ import { encodeStored, StoredForm } from './stored-form.js';
  * | contentType, JSON flag | content_type |
  * | ttlMs | expiration |
  * | attrs | headers, and string properties such as correlationId, replyTo and messageId |
- * | originCode, originParams | x-trunkline-code, x-trunkline-params |
+ * | originCode, originParams, originRemoved | x-trunkline-code, x-trunkline-params, x-trunkline-removed |
  *
  * Native strings must be valid UTF-8. A binary property therefore becomes a bytes attribute, and in a binary routing
  * key, type or header name, each byte above 127 becomes U+FFFD.
@@ -47,6 +47,7 @@ type TextProperty = (typeof TEXTS)[number];
 const renamed: readonly (readonly [attribute: string, header: string])[] = [
   ['originCode', 'x-trunkline-code'],
   ['originParams', 'x-trunkline-params'],
+  ['originRemoved', 'x-trunkline-removed'],
 ];
 const headerNames = new Map(renamed);
 const attributeNames = new Map(renamed.map(([attribute, header]) => [header, attribute]));

@@ -1,6 +1,7 @@
+import { OFFSET, readU53 } from '@trunkline/proto/internal';
 import { isAmqpForm } from '../../../queues/index.js';
 import { encodeHeader } from '../../codec/content.js';
-import type { FieldTable } from '../../codec/table.js';
+import type { FieldTable, FieldValue } from '../../codec/table.js';
 import type { StoredContent } from '../ports.js';
 import { fromNative, readProperties } from './native-form.js';
 import { encodeNames, encodeStored, StoredForm } from './stored-form.js';
@@ -13,10 +14,15 @@ export class StoredMessages extends StoredForm implements StoredContent {
   private position = 0;
   private end = 0;
   private deliveryCount = 0;
+  private afterGaps: readonly number[] | undefined = undefined;
 
-  /** @param deliveryCount If above 0, the value of the `x-delivery-count` header to add to each message. */
-  begin(bytes: Uint8Array, start: number, end: number, deliveryCount = 0): this {
+  /**
+   * @param deliveryCount If above 0, the value of the `x-delivery-count` header to add to each message.
+   * @param afterGaps The sequence numbers of the messages that get the header `x-trunkline-gap`.
+   */
+  begin(bytes: Uint8Array, start: number, end: number, deliveryCount = 0, afterGaps?: readonly number[]): this {
     this.deliveryCount = deliveryCount;
+    this.afterGaps = afterGaps;
     this.source = bytes;
     this.position = start;
     this.end = end;
@@ -34,14 +40,16 @@ export class StoredMessages extends StoredForm implements StoredContent {
     if (position >= this.end) return false;
     if (isAmqpForm(source, position)) this.position = this.read(source, position);
     else this.position = this.readNative(source, position);
-    if (this.deliveryCount > 0) this.addDeliveryCount();
+    if (this.deliveryCount > 0) this.addHeader('x-delivery-count', { type: 'l', value: this.deliveryCount });
+    if (this.afterGaps?.includes(readU53(source, position + OFFSET.sequence)))
+      this.addHeader('x-trunkline-gap', { type: 't', value: true });
     return true;
   }
 
-  private addDeliveryCount(): void {
+  private addHeader(name: string, value: FieldValue): void {
     const { bytes } = this;
     const properties = readProperties(this);
-    const headers = new Map(properties.headers).set('x-delivery-count', { type: 'l', value: this.deliveryCount });
+    const headers = new Map(properties.headers).set(name, value);
     const body = bytes.subarray(this.bodyStart, this.bodyEnd);
     const header = encodeHeader({ ...properties, headers }, body.length);
     this.read(encodeStored({ meta: NOTHING, names: bytes.subarray(this.routeStart, this.routeEnd), header, body }), 0);

@@ -35,15 +35,31 @@ export function shareMessages(messages: PublishedMessages, memory: MemoryBudget,
 }
 
 /** Publishes a message that did not come from an AMQP channel to one or more queues, immediately. */
-export function fanOut(queues: readonly AmqpQueue[], messages: PublishedMessages, confirm: Confirm): void {
+export function fanOut(
+  queues: readonly AmqpQueue[],
+  messages: PublishedMessages,
+  confirm: Confirm,
+  refusedBy?: (queue: AmqpQueue) => void,
+): void {
   const [first] = queues;
   if (queues.length === 1) {
-    first!.publish(messages, confirm);
+    first!.publish(messages, observed(confirm, first!, refusedBy));
     return;
   }
   const shared = shareMessages(messages, first!.host.context.queues.memory, queues.length);
   const all = new SharedConfirm(queues.length, messages.number, messages.count, confirm);
-  for (const queue of queues) queue.publish(shared, all);
+  for (const queue of queues) queue.publish(shared, observed(all, queue, refusedBy));
+}
+
+function observed(confirm: Confirm, queue: AmqpQueue, refusedBy: ((queue: AmqpQueue) => void) | undefined): Confirm {
+  if (refusedBy === undefined) return confirm;
+  return {
+    stored: (...outcome) => confirm.stored(...outcome),
+    refused(...outcome) {
+      refusedBy(queue);
+      confirm.refused(...outcome);
+    },
+  };
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   isAmqpForm,
   type Queue,
 } from '../../../queues/index.js';
+import { GapCursor } from '../../../queues/recorded-gaps.js';
 import { StoredForm } from '../format/stored-form.js';
 import type { AmqpQueue, PublishedMessages } from './amqp-queue.js';
 import { applyEngineOptions } from './engine-options.js';
@@ -14,6 +15,12 @@ import { applyEngineOptions } from './engine-options.js';
 /** The internal queue and consumer group that hold the messages of one priority of an AMQP queue. */
 export class PriorityLevel {
   private group: Group | undefined = undefined;
+  /** Shared by the level's consumers. Created with the first delivery that needs it. */
+  private gaps: GapCursor | undefined = undefined;
+  /** The number of the last gap that the group had passed when this level began to serve it. */
+  private gapAtStart = 0;
+  /** Whether the group has lost messages since its last delivery. */
+  private hasLoss = false;
 
   constructor(
     private readonly owner: AmqpQueue,
@@ -46,21 +53,30 @@ export class PriorityLevel {
   /** Returns the AMQP consumer group. The group is created on first use, starting at the oldest message. */
   consumers(): Group {
     if (this.group === undefined) {
-      this.warnOfLateStart();
       this.group = this.queue.groupSet.ensure(AMQP_GROUP, new LevelRules(this.owner, this));
+      this.gapAtStart = this.queue.gaps?.before(this.group.position)?.number ?? 0;
       if (this.priority > 0) this.group.pause(this.owner.paused);
     }
     return this.group;
   }
 
-  /** AMQP clients expect a queue to keep its messages for them, and cannot be told of a gap. */
-  private warnOfLateStart(): void {
-    const { groups, last, depth, log } = this.queue;
-    if (groups.size === 0 || groups.has(AMQP_GROUP) || last === depth) return;
-    log.warn(
-      { queue: this.owner.place, messages: last - depth },
-      `AMQP consumers will not receive the messages that were deleted before the first of them created the group ${AMQP_GROUP}: start one before publishing to a shared queue`,
-    );
+  /** As in RabbitMQ, a queue that a client has declared does not report the messages that it drops. */
+  lost(): void {
+    if (this.owner.configured) this.hasLoss = true;
+  }
+
+  /** Returns the sequence numbers of a delivery that follow a gap, if there are any. */
+  takeGaps(first: number, count: number): readonly number[] | undefined {
+    const { hasLoss, queue } = this;
+    if (!hasLoss && queue.gaps === undefined) return undefined;
+    this.hasLoss = false;
+    this.gaps ??= new GapCursor(queue, this.gapAtStart);
+    const last = first + count - 1;
+    const followers = queue.gaps?.followers(first, last) ?? [];
+    // The message that followed a gap may have been deleted.
+    if (this.gaps.pass(first) || hasLoss) followers.push(first);
+    this.gaps.pass(last);
+    return followers.length > 0 ? followers : undefined;
   }
 
   get isExpiring(): boolean {

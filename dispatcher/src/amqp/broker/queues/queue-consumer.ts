@@ -213,7 +213,7 @@ class LevelMember implements MemberPort, DeliveryOrigin {
     const { consumer, content } = this;
     consumer.delivered(count);
     const first = readU53(bytes, start + OFFSET.sequence);
-    content.begin(bytes, start, end, consumer.queue.args.deliveryCount(terms));
+    content.begin(bytes, start, end, consumer.queue.args.deliveryCount(terms), this.level.takeGaps(first, count));
     consumer.port.deliver({ origin: this, first, count, redelivered, content });
     content.release();
   }
@@ -224,8 +224,9 @@ class LevelMember implements MemberPort, DeliveryOrigin {
    */
   recall(): void {}
 
-  /** Does nothing, because AMQP has no way to tell a consumer that messages were dropped before delivery. */
-  lost(): void {}
+  lost(): void {
+    this.level.lost();
+  }
 
   ended(): void {
     this.consumer.ended();

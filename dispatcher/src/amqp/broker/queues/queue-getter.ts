@@ -73,9 +73,10 @@ class GettingMember implements MemberPort, DeliveryOrigin {
 
   constructor(
     private readonly getter: QueueGetter,
-    level: PriorityLevel,
+    private readonly level: PriorityLevel,
   ) {
     this.member = level.consumers().join(this, { window: 0 });
+    this.member.group.notifyLost();
   }
 
   get size(): number {
@@ -101,13 +102,16 @@ class GettingMember implements MemberPort, DeliveryOrigin {
   deliver(bytes: Uint8Array, start: number, end: number, terms: DeliveryTerms): void {
     const { count, redelivered } = terms;
     const first = readU53(bytes, start + OFFSET.sequence);
-    const content = new StoredMessages().begin(bytes, start, end, this.getter.queue.args.deliveryCount(terms));
+    const deliveryCount = this.getter.queue.args.deliveryCount(terms);
+    const content = new StoredMessages().begin(bytes, start, end, deliveryCount, this.level.takeGaps(first, count));
     this.got = { origin: this, first, count, redelivered, content };
   }
 
   recall(): void {}
 
-  lost(): void {}
+  lost(): void {
+    this.level.lost();
+  }
 
   /** Called when the queue is deleted. A pending `basic.get` resolves without a message. */
   ended(): void {

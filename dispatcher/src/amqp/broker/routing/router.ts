@@ -74,6 +74,21 @@ export class Router<Q extends QueueDestination> {
       : this.search(exchange, [...new Set(keys)], headers);
   }
 
+  /** Returns the queues that a message to a named exchange can reach, whatever its routing key and headers. */
+  reachable(start: Exchange): Q[] {
+    const queues = new Set<Q>();
+    const exchanges = new Set([start]);
+    for (const exchange of exchanges) {
+      for (const { destination } of exchange.outgoingBindings()) {
+        if (destination.kind === 'exchange') exchanges.add(destination);
+        else queues.add(destination as Q);
+      }
+      const alternate = exchange.alternate === undefined ? undefined : this.names.exchange(exchange.alternate);
+      if (alternate !== undefined) exchanges.add(alternate);
+    }
+    return [...queues];
+  }
+
   private search(start: Exchange, keys: readonly string[], headers: FieldTable): Route<Q> {
     const queues = new Set<Q>();
     // Exchange bindings may form cycles, so visit each exchange only once.

@@ -1,0 +1,143 @@
+import { bodyStart, keyBytes, OFFSET, paramsKey, singleMessage, Type } from '@trunkline/proto/internal';
+import { type Destination, lackMemory, type MemoryBudget } from '../memory/budget.js';
+import type { Confirm, PublishRefusal, Queue, QueueName, Queues } from '../queues/index.js';
+import type { RecordDefinition } from '../routing/service.js';
+
+/** Called with the destination queues of a response. Returns false if the response must not be published. */
+type Admits = (queues: readonly Destination[]) => boolean;
+
+/** Publishes recorded responses to AMQP exchanges. */
+export interface ExchangePort {
+  /** Publishes a message in Trunkline's wire format. A message that matches no binding is also confirmed as stored. */
+  publishTo(
+    exchange: QueueName,
+    message: Uint8Array,
+    confirm: Confirm,
+    admits: Admits,
+    refusedBy?: (queue: Queue) => void,
+  ): void;
+  queuesOf(exchange: QueueName): readonly Queue[];
+}
+
+/** Consecutive responses, posts or markers of one service. */
+export interface RecordedRun {
+  readonly record: RecordDefinition;
+  readonly messages: readonly Uint8Array[];
+  /** The sender of a post learns of a refusal, so that leaves no gap. */
+  readonly isPushed: boolean;
+}
+
+export interface StoreEvents {
+  /** Called with the message's index in the run. */
+  refused(index: number, refusal: PublishRefusal): void;
+  /** Called once all messages have been stored or refused. */
+  done(): void;
+}
+
+const NO_MEMORY: PublishRefusal = {
+  code: 'LIMIT_EXCEEDED',
+  message: 'the recording queue lacks memory during the memory alarm',
+  retryable: true,
+};
+
+/** Stands for a loss among the responses on their way to the target. A marker is never stored as a message. */
+export const lossMarker = (code: number): Uint8Array => singleMessage({ type: Type.GAP, code });
+
+/** Precedes the first response of a recorded stream at its owner. It is a loss unless the recording is new. */
+export const startMarker = (code: number, key: string): Uint8Array =>
+  singleMessage({ type: Type.GAP, code }, keyBytes(key));
+
+export const isMarker = (message: Uint8Array): boolean => message[OFFSET.type] === Type.GAP;
+
+const addGap = (queue: Queue): void => queue.ensureGaps().add();
+
+/** Stores responses and gaps in the queues and exchanges of this dispatcher. */
+export class RecordingTargets {
+  exchanges: ExchangePort | undefined = undefined;
+  /** Number of messages that the queues have neither stored nor refused yet. */
+  unconfirmed = 0;
+  /** The keys of the configured recordings that have had a response. */
+  private readonly started = new Set<string>();
+  private readonly resumed = new WeakSet<Queue>();
+
+  constructor(
+    private readonly memory: MemoryBudget,
+    private readonly queues: () => Queues,
+  ) {}
+
+  private queuesOf({ exchange, queue: code = 0 }: RecordDefinition): readonly Queue[] {
+    if (exchange !== undefined) return this.exchanges?.queuesOf(exchange) ?? [];
+    const queue = this.queues().find(code);
+    return queue === undefined ? [] : [queue];
+  }
+
+  /** Notes that a target has not been recorded to since its previous process stopped, which may have been killed. */
+  resume(record: RecordDefinition): void {
+    for (const queue of this.queuesOf(record)) {
+      if (queue.wasRestored && !this.resumed.has(queue)) addGap(queue);
+      this.resumed.add(queue);
+    }
+  }
+
+  private mark(record: RecordDefinition, marker: Uint8Array): void {
+    const key = paramsKey(marker.subarray(bodyStart(marker, 0)));
+    const isLoss = key === '' || this.started.has(key);
+    if (!isLoss) this.started.add(key);
+    for (const queue of this.queuesOf(record)) if (isLoss || queue.wasRestored) addGap(queue);
+  }
+
+  store({ record, messages, isPushed }: RecordedRun, events: StoreEvents): void {
+    const { memory, exchanges } = this;
+    const { exchange } = record;
+    const queues = exchange === undefined ? this.queuesOf(record) : [];
+    const [queue] = queues;
+    let open = messages.length;
+    this.unconfirmed += open;
+    let blockedBy: readonly Destination[] = [];
+    // Keep the provider paused while the queues lack memory.
+    const release = () => (lackMemory(blockedBy, 0) ? memory.whenAvailable(release) : events.done());
+    const settle = () => {
+      this.unconfirmed--;
+      if (--open === 0) release();
+    };
+    const refusedBy = isPushed ? undefined : addGap;
+    const confirm: Confirm = {
+      stored: settle,
+      refused: (index, _count, refusal) => {
+        if (queue !== undefined) refusedBy?.(queue);
+        else if (refusal === NO_MEMORY && !isPushed) this.queuesOf(record).forEach(addGap);
+        events.refused(index, refusal);
+        settle();
+      },
+    };
+    let index = 0;
+    const admits: Admits = (destinations) => {
+      if (!memory.isFull || !lackMemory(destinations, 0)) return true;
+      if (!isPushed) blockedBy = destinations;
+      // Each provider can still use up its credit, and the credit of many providers can exceed the memory limit.
+      if (!isPushed && !memory.isOverrun) return true;
+      confirm.refused(index, 1, NO_MEMORY);
+      return false;
+    };
+    for (; index < messages.length; index++) {
+      const message = messages[index]!;
+      if (isMarker(message)) {
+        this.mark(record, message);
+        settle();
+      } else if (exchange !== undefined && exchanges !== undefined)
+        exchanges.publishTo(exchange, message, numbered(confirm, index), admits, refusedBy);
+      else if (queue === undefined) confirm.refused(index, 1, missingTarget(record));
+      else if (admits(queues)) queue.publishBuffer.append(message, 0, message.length, 1, index, confirm);
+    }
+  }
+}
+
+const numbered = (confirm: Confirm, index: number): Confirm => ({
+  stored: confirm.stored,
+  refused: (_number, count, refusal) => confirm.refused(index, count, refusal),
+});
+
+function missingTarget({ exchange, queue }: RecordDefinition): PublishRefusal {
+  const message = exchange === undefined ? `queue ${queue} does not exist` : 'the AMQP broker is not running';
+  return { code: 'UNKNOWN_SERVICE', message, retryable: true };
+}
