@@ -114,13 +114,14 @@ test('queues keep their guarantees when used through other nodes', requires('nat
     await until(() => got.length === 20, 'the redriven message is delivered');
   });
 
-  await t.test('a late acknowledgement does not settle the next delivery', async () => {
+  await t.test('a late acknowledgement finishes a job that has been redelivered', async () => {
     const got: QueueMessage[] = [];
     await publisher.publish(45, 'x');
     await using _ = client.consume(45, { group: 'g', ack: 'manual' }, (message) => void got.push(message));
     await until(() => got.length >= 2, 'the message is redelivered');
-    await assert.rejects(got[0]!.ack(), { code: 'NOT_HELD' });
-    assert.deepEqual([got[1]!.deliveries, await depthOf(45)], [2, 1]);
+    await got[0]!.ack();
+    assert.equal(got[1]!.deliveries, 2);
+    await until(async () => (await depthOf(45)) === 0, 'the message is deleted');
   });
 
   await t.test(

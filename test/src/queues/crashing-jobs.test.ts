@@ -65,7 +65,15 @@ for (const isLongJobFirst of [true, false]) {
   });
 }
 
-const SHARED = { concurrency: 1, window: 256, workers: 1, fatalLimit: 3, mailLimit: 3, mailTime: 300, retry: {} };
+const SHARED = {
+  concurrency: 1,
+  window: 256,
+  workers: 1,
+  fatalLimit: 3,
+  mailLimit: 3,
+  mailTime: 300,
+  retry: QUICK_RETRY,
+};
 for (const variant of [
   {},
   { concurrency: 4 },

@@ -31,7 +31,13 @@ const file = {
     },
     { code: 3, source: { name: 'api', path: '/x', every: '1m' } },
     { code: 5, kind: 'queue', storage: 'memory', home: 'c' },
-    { code: 4, kind: 'queue', maxDeliveries: 3, retry: { maxDelay: '1m' }, amqp: 'jobs' },
+    {
+      code: 4,
+      kind: 'queue',
+      maxDeliveries: 3,
+      retry: { immediateRetries: 2, initialDelay: '100ms', maxDelay: '1m' },
+      amqp: 'jobs',
+    },
   ],
   access: {
     roles: { a: { subscribe: [1], filter: 'true', restrict: { '1': 'true' }, amqp: { '/': 'all' }, admin: ['view'] } },

@@ -98,5 +98,8 @@ test('retry has its own short forms for live services and queues', () => {
   );
   assert.throws(() => configure([{ code: 1, retry: 'immediate' }]), /applies only to queues/);
   assert.throws(() => configure([{ ...queue, retry: true }]), /applies only to live services/);
-  assert.throws(() => configure([{ code: 1, retry: { maxDelay: '500ms' } }]), /less than initialDelay, which is 1s/);
+  assert.throws(
+    () => configure([{ code: 1, retry: { initialDelay: '1s', maxDelay: '500ms' } }]),
+    /less than initialDelay, which is 1s/,
+  );
 });
