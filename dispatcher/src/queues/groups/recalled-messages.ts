@@ -10,7 +10,7 @@ const MAX_ACKNOWLEDGEABLE = 4096;
 export const TIMED_OUT = 'not acknowledged in time';
 
 /**
- * The messages that were taken back from one consumer, whose handlers may still be running (PROTOCOL.md §18.3). The
+ * The messages that were taken back from one consumer, whose handlers may still be running (PROTOCOL.md §50). The
  * consumer can still acknowledge them. In an ordered queue, they are not requeued until it reports that they have ended.
  */
 export class RecalledMessages {
