@@ -194,7 +194,7 @@ class QueueMessage(DeliveredMessage):
     def nack(self, *, delay: float | None = None, reason: str = "", permanent: bool = False) -> None:
         """Rejects the message. It is redelivered after `delay` seconds, by default as the queue's `retry` specifies.
 
-        With `permanent`, it becomes a dead letter at once, or is dropped if the queue has no `deadLetter`.
+        With `permanent`, it becomes a dead letter at once.
         """
         self._settle(nack_settlement(delay, reason, permanent))
 
