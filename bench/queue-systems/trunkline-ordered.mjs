@@ -8,7 +8,7 @@ export default {
   /** Only the configuration file can set `order`, so the queues are defined before the start. */
   startWithBacklogs(count, retry) {
     const services = Array.from({ length: count }, (_, index) => backlogQueues(index + 1, retry)).flatMap(
-      ([deadLetters, jobs]) => [deadLetters, { ...jobs, order: 'key' }],
+      ([deadLetters, jobs]) => [deadLetters, { ...jobs, order: 'key', maxBytes: '1GiB' }],
     );
     return trunkline.start({ services: services.map((queue) => ({ kind: 'queue', ...queue })) });
   },

@@ -52,7 +52,7 @@ function blockedKey(keys, count) {
 
 /** The small backlog is drained this many times, because one takes too little CPU time to measure. */
 const SMALL_REPEATS = 10;
-const importOf = (count) => ({ count, keys: 50, size: 1000 });
+const importOf = (count) => ({ count, keys: 50, size: 1000, limitMs: 5 * LIMIT_MS });
 /** These rows run an ordered queue under the name `trunkline`, which is the system that `--against` compares. */
 const IMPORT = {
   systems: ['trunkline'],
@@ -160,7 +160,8 @@ export async function openWorkload({ name, role, adapter, start, adapt, prepare,
   const processes = new ProcessGroup(system, await start(system));
   const { pid, url } = processes.server;
   const client = processes.worker(role);
-  const setUp = (step, args) => withDeadline(client.call(step, args), LIMIT_MS, () => `${name}: ${step}`);
+  const setUp = (step, args) =>
+    withDeadline(client.call(step, args), args.limitMs ?? LIMIT_MS, () => `${name}: ${step}`);
   try {
     await setUp('open', { system: adapter ?? system.name, url, queueType: system.queueType });
   } catch (error) {
