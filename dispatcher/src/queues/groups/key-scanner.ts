@@ -60,8 +60,9 @@ export class KeyScanner {
   /** Called when nothing can be delivered. Looks for keys that have yet to get a turn, and returns true after progress. */
   step(order: KeyOrder): boolean {
     const { group } = this;
+    const isListed = order.firstUnlisted() === undefined;
     const due = group.states.scheduledCount > 0 ? order.schedule.dueNow() : undefined;
-    if (order.firstUnlisted() !== undefined) return false;
+    if (!isListed) return false;
     if (due !== undefined) return this.mayJoin(order) && this.join(order, due, group.next);
     return this.mustReadAhead(order) && this.readAhead(order);
   }

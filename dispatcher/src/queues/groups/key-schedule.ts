@@ -54,11 +54,11 @@ export class KeySchedule {
     return joining.peek();
   }
 
-  /** Returns the next due message, unless the group must first read messages that may have been stored before its time. */
+  /** Returns the next due message, unless the group must first list messages that may have been stored before its time. */
   dueNow(): number | undefined {
-    const { queue, next } = this.group;
+    const { queue, next, keyOrder } = this.group;
     this.checkedAt = queue.time();
-    return next > queue.assigned ? this.dueBy(this.checkedAt) : undefined;
+    return next > queue.assigned && keyOrder?.isRelisting === false ? this.dueBy(this.checkedAt) : undefined;
   }
 
   /** Whether a message that was found due has not joined yet. */

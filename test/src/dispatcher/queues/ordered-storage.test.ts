@@ -139,3 +139,20 @@ test('acknowledgements of keys in different pages share one record, which surviv
     );
   }
 });
+
+test('a job that becomes due during a restart joins behind the held ones, however many reads list them', async () => {
+  const world = await MemoryQueueEngine.start(ORDERED);
+  world.consume('g', 10);
+  for (let number = 1; number <= 5; number++) {
+    world.publish(['job'], number, new Confirms(), 'publisher', { key: 'a', delayMs: number === 1 ? 5000 : 0 });
+    await world.advance(100);
+  }
+  world.date += 10_000;
+  await world.crash();
+  const consumer = world.consume('g', 10);
+  for (let index = 0; index < 5; index++) {
+    await world.advance(100);
+    void consumer.ack(consumer.sequences[index]!);
+  }
+  assert.deepEqual(consumer.sequences, [2, 3, 4, 5, 1]);
+});
