@@ -8,7 +8,11 @@ const needs = requires('git', 'git-history', 'nats-server');
 const released = needs.skip ? current : await buildRelease('1.5.0');
 
 for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-  test(`an upgrade and a rollback of replicated nodes that get ${signal} lose no message`, needs, async (t) => {
-    t.diagnostic(`${await upgradeUnderLoad(released, { signal, rollsBack: true })} messages`);
-  });
+  test(
+    `replicated nodes that get ${signal} lose no message in an upgrade, and roll back to their backup`,
+    needs,
+    async (t) => {
+      t.diagnostic(`${await upgradeUnderLoad(released, { signal, rollsBack: true })} messages`);
+    },
+  );
 }

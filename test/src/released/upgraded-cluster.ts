@@ -1,6 +1,10 @@
 // Scenarios in which nodes of the last release and of the current build use one NATS server.
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { type CopyRow, queue, ReplicatedCluster } from '../replication/replicated-cluster.js';
@@ -14,6 +18,8 @@ export const STREAM = 2;
 const NODES = ['a', 'b', 'c'];
 /** Number of publishes in flight. */
 const PUBLISHERS = 8;
+/** Number of confirmed publishes that show a working cluster. */
+const SETTLED_PUBLISHES = 200;
 
 export const entryOf = ({ root }: Version) => ({ entry: pathToFileURL(`${root}/dispatcher/dist/index.js`).href });
 
@@ -62,6 +68,8 @@ export async function upgradeUnderLoad(released: Version, { signal, rollsBack }:
     for (const { dispatcher } of nodes) dispatcher.signal(signal);
     await Promise.all(nodes.map(({ dispatcher }) => dispatcher.ended()));
   };
+  const run = (...args: string[]) => promisify(execFile)(process.execPath, [released.command, ...args]);
+  const backup = join(nodes[0]!.folder, 'queues.backup');
   await startAll(entryOf(released));
 
   await using provider = await released.publish(addresses, { ...quiet, everywhere: true });
@@ -98,32 +106,43 @@ export async function upgradeUnderLoad(released: Version, { signal, rollsBack }:
   };
   const settle = async () => {
     for (const address of addresses) await system.until(() => isComplete(address), 'a home and two standbys');
-    const target = confirmed.size + 200;
+    const target = confirmed.size + SETTLED_PUBLISHES;
     await system.until(() => confirmed.size >= target, 'publishes are confirmed');
     await flowing(streams, 'all streams deliver');
   };
   try {
     await settle();
+    if (rollsBack) await run('backup', backup, '--dispatcher', addresses[0]!);
     await stopAll();
     await startAll();
     await settle();
-    if (rollsBack) {
-      await stopAll();
-      if (signal === 'SIGKILL') await releaseBucket(system);
-      await startAll(entryOf(released));
-      await settle();
-    }
   } finally {
     isRunning = false;
   }
   await load;
   await system.until(() => [...confirmed].every((id) => delivered.has(id)), 'every confirmed message is delivered');
-  client.consume(QUEUE, { group: 'idle' }, (message) => void backlog.push(message.json() as number));
+  const last = client.consume(QUEUE, { group: 'idle' }, (message) => void backlog.push(message.json() as number));
   await system.until(() => backlog.length >= confirmed.size, 'the idle group gets its backlog');
   assert.deepEqual(
     backlog.sort((a, b) => a - b),
     [...confirmed].sort((a, b) => a - b),
     'each message is stored once',
   );
+  if (!rollsBack) return confirmed.size;
+
+  // The release cannot read the new formats, so the queues return to the backup.
+  await last.stop();
+  await stopAll();
+  if (signal === 'SIGKILL') await releaseBucket(system);
+  await system.onLog('DELETE');
+  for (const node of NODES) rmSync(system.directory(node), { recursive: true });
+  await run('restore', backup, system.directory('a'));
+  for (const node of nodes) await node.startDispatcher(entryOf(released));
+  for (const address of addresses) await system.until(() => isComplete(address), 'a home and two standbys');
+  backlog.length = 0;
+  await using reader = await released.subscribe(addresses, quiet);
+  reader.consume(QUEUE, { group: 'idle' }, (message) => void backlog.push(message.json() as number));
+  await system.until(() => backlog.length >= SETTLED_PUBLISHES, 'the idle group gets the backlog of the backup');
+  await flowing(streams, 'all streams deliver');
   return confirmed.size;
 }

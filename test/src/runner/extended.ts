@@ -61,6 +61,8 @@ export const SLOW_FILES = [
   'dispatcher/stores/format-1',
   'dispatcher/stores/format-2',
   'dispatcher/stores/format-3',
+  'dispatcher/stores/format-4',
+  'dispatcher/stores/format-4-defaults',
   'dispatcher/stores/full-disk',
   'dispatcher/stores/kill',
   'dispatcher/stores/library',

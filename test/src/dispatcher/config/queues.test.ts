@@ -38,6 +38,7 @@ test('separates queues from live services and applies the queue defaults', () =>
         retain: 0,
         messageTtl: 0,
         full: 'refuse',
+        groups: [],
         ackTimeout: 1_800_000,
         deduplication: { window: 600_000, maxIds: 100_000 },
         retry: { immediateRetries: 0, initialDelay: 5000, factor: 2, maxDelay: 3_600_000, jitter: 0.2 },

@@ -266,7 +266,7 @@ test('a filter applies to the whole group and survives a restart', async () => {
   await world.store('ax', 'b', 'cx');
   assert.deepEqual(one.sequences, [1, 3]);
   assert.throws(() => world.consume('g', 10, { filter: 'b' }), { code: 'FILTER_INVALID' });
-  const other = world.consume('g', 10);
+  const other = world.consume('g', 10, { filter: 'x' });
   await Promise.all([one.ack(1), one.ack(3), world.settle()]);
   await world.store('d', 'ex');
   assert.equal(one.got.length + other.got.length, 3);
@@ -275,7 +275,8 @@ test('a filter applies to the whole group and survives a restart', async () => {
   await world.settle();
   await world.crash();
   await world.store('fx', 'g');
-  const later = world.consume('g', 10);
+  assert.throws(() => world.consume('g', 10), { code: 'FILTER_INVALID' });
+  const later = world.consume('g', 10, { filter: 'x' });
   await world.settle();
   assert.deepEqual(later.sequences, [5, 6]);
 });

@@ -46,7 +46,7 @@ for (const groups of ['few', 'many']) {
     world.date += 60_000;
     await world.crash();
     await world.advance(1000);
-    assert.deepEqual([world.consume('idle').lost, world.queue.counters.dropped], [[], 0]);
+    assert.deepEqual([world.consume('idle', 10, { filter: 'z' }).lost, world.queue.counters.dropped], [[], 0]);
   });
 }
 
@@ -60,7 +60,7 @@ test('after a crash, the deleted messages that a group has skipped are no loss, 
   await world.advance(200);
   await world.crash();
   assert.equal(world.queue.floor, 3);
-  const idle = world.consume('idle', 10);
+  const idle = world.consume('idle', 10, { filter: 'z' });
   await world.store('z');
   assert.deepEqual([idle.lost, idle.sequences], [[], [4]]);
 
@@ -70,7 +70,9 @@ test('after a crash, the deleted messages that a group has skipped are no loss, 
   await world.store('z');
   await world.advance(200);
   await world.crash();
-  assert.deepEqual(world.consume('idle', 10).lost, [{ count: 1, first: 5, last: 5, reason: 'retention' }]);
+  assert.deepEqual(world.consume('idle', 10, { filter: 'z' }).lost, [
+    { count: 1, first: 5, last: 5, reason: 'retention' },
+  ]);
 });
 
 test('a message that a filtered group may have delivered is marked as redelivered after a crash', async () => {
@@ -79,7 +81,7 @@ test('a message that a filtered group may have delivered is marked as redelivere
   await world.advance(100);
   await world.store('a', 'z');
   await world.crash();
-  const consumer = world.consume('g');
+  const consumer = world.consume('g', 10, { filter: 'z' });
   await world.settle();
   assert.deepEqual(
     consumer.got.map(({ sequence, redelivered }) => [sequence, redelivered]),
@@ -96,7 +98,7 @@ test('a new filter does not apply to the messages that the group has skipped, ev
   world.consume('g', 10, { filter: 'a' });
   await world.settle();
   await world.crash();
-  const consumer = world.consume('g');
+  const consumer = world.consume('g', 10, { filter: 'a' });
   await world.store('a');
   assert.deepEqual(consumer.sequences, [3]);
 });
@@ -121,7 +123,7 @@ test('logs nothing if an offline group wants a message, or a new group takes it 
   world.consume('offline', 10, { filter: 'b' }).member.leave(false);
   world.consume('online', 10, { filter: 'a' });
   await world.store('b', 'c');
-  const [offline, added] = [world.consume('offline'), world.consume('added', 10, { filter: 'c' })];
+  const [offline, added] = [world.consume('offline', 10, { filter: 'b' }), world.consume('added', 10, { filter: 'c' })];
   await world.settle();
   void offline.ack(1);
   void added.ack(2);

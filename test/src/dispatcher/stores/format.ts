@@ -11,6 +11,7 @@ import { nodeContext } from '@trunkline/proto/internal/connect';
 import { ZmtpTransport } from '@trunkline/proto/internal/node';
 import { Provider } from '@trunkline/publisher';
 import { type Client, connect, type QueueMessage } from '@trunkline/subscriber';
+import { automaticCodeOf } from '../../../../dispatcher/dist/options/dead-letter-codes.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 
@@ -23,6 +24,7 @@ interface Fixture {
 }
 
 const [ORDERS, DEAD, LATER, RING, SHORT, DECLARED] = [4001, 4002, 4003, 4004, 4005, 77];
+const ARCHIVE = 4006;
 const DAY = 86_400_000;
 
 /**
@@ -56,6 +58,7 @@ async function open(t: TestContext, made: Fixture, days = 0): Promise<{ address:
       queue(LATER),
       queue(RING, { maxMessages: 3, full: 'dropOldest' }),
       queue(SHORT, { maxMessage: 200 }),
+      ...(recorded.includes(made.name) ? [queue(ARCHIVE)] : []),
     ],
   });
   const client = await connect(address);
@@ -96,11 +99,14 @@ const waiting: Readonly<Record<string, string>> = {
   'store-2': '9x2 10x1 11x1',
   'store-3': '9x2 10x1 11x1',
   'store-4': '9x2 10x1 11x1',
+  'store-5': '9x2 10x1 11x1',
 };
 /** Number of messages in the queue that rejected every second publish, per fixture. */
-const short: Readonly<Record<string, number>> = { 'store-3': 75, 'store-4': 75 };
+const short: Readonly<Record<string, number>> = { 'store-3': 75, 'store-4': 75, 'store-5': 75 };
 /** Number of queues with one message each, starting at code 5000, per fixture. */
-const many: Readonly<Record<string, number>> = { 'store-4': 200 };
+const many: Readonly<Record<string, number>> = { 'store-4': 200, 'store-5': 200 };
+/** The fixtures that have the gap of a recording, a declared group and an automatic dead letter queue. */
+const recorded = ['store-5'];
 const DELAYED = '3x2 5x3';
 const lives: [day: number, delaysAreOver: boolean, ofPublishers: string[]][] = [
   [19, false, ['for 365 days']],
@@ -161,6 +167,22 @@ export function testFormat(name: string, folder = new URL(`../../../fixtures/${n
     const slow = await take(client, RING, 'slow', 3);
     assert.deepEqual([slow.lost, texts(slow)], [[2], ['fourth', 'fifth', 'sixth']]);
   });
+
+  if (recorded.includes(name)) {
+    test(`${name}: a declared group has the gap of a recording at its place, and a failed job is kept`, async (t) => {
+      const { client } = await open(t, made);
+      const lines: string[] = [];
+      const consumer = client.consume(ARCHIVE, { group: 'declared' }, (message) => void lines.push(message.text()));
+      consumer.on('gap', ({ reason }) => lines.push(reason));
+      await until(() => lines.includes('after'), 'the recording is delivered');
+      assert.deepEqual(lines.slice(0, 3), ['before', 'recording', 'after']);
+      const dead = await client.queues.peek(automaticCodeOf(ARCHIVE));
+      assert.deepEqual(
+        dead.map(({ text }) => text),
+        ['before'],
+      );
+    });
+  }
 
   test(`${made.name}: a dead letter has its origin attributes`, async (t) => {
     const { client } = await open(t, made);

@@ -39,7 +39,7 @@ test('a native consumer that creates the group of the AMQP consumers cannot make
   assert.equal(await one.drain('orders'), 'a b');
 });
 
-test('the first AMQP consumer of a shared queue causes a warning if it has missed messages', async () => {
+test('the first AMQP consumer of a shared queue gets a gap header if it has missed messages', async () => {
   for (const retain of [0, 60_000]) {
     const { world, one } = await start();
     const { queues } = world.queues;
@@ -49,10 +49,13 @@ test('the first AMQP consumer of a shared queue causes a warning if it has misse
     await one.fill('orders', 'a', 'b');
     audit.dropReady(2, 'purged');
     await world.settle();
-    const log: string[] = [];
-    world.queues.onLog = (text) => log.push(text);
-    assert.equal(await one.drain('orders'), retain > 0 ? 'a b' : '');
-    assert.equal(/AMQP consumers will not receive/.test(log.join()), retain === 0);
+    await one.fill('orders', 'c', 'd');
+    const { body, properties } = (await one.get('orders', true))!;
+    assert.deepEqual(
+      [body, properties.headers?.has('x-trunkline-gap') === true],
+      retain > 0 ? ['a', false] : ['c', true],
+    );
+    assert.equal(await one.drain('orders'), retain > 0 ? 'b c d' : 'd');
   }
 });
 
