@@ -37,6 +37,8 @@ MAX_WINDOW = 65_536
 MAX_REASON = 1000
 # Messages that start less than this many seconds apart form a burst.
 BURST_GAP = 0.001
+# Maximum time for which `on_gap` delays the delivery after a gap of a recording, in seconds.
+GAP_LISTENER_WAIT = 1.0
 
 
 class ConsumeOptions(TypedDict, total=False):
@@ -184,7 +186,10 @@ class Deliveries(Reader):
                 self._settlements.add(ENDED, self._overrunning.pop().message.sequence)
         if monotonic() > self.turn.ends_at:
             await self.turn.next()
-        while not self._reach_next() or self._settlements is None or self.is_stopping:
+        while self._follows_gap() or not self._waiting or self._settlements is None or self.is_stopping:
+            if self._follows_gap():
+                await self._report_next_gap()
+                continue
             if self.failure is not None:
                 raise self.failure
             if self.is_ended or self.is_stopping:
@@ -209,11 +214,11 @@ class Deliveries(Reader):
     def _follows_gap(self) -> bool:
         return bool(self._gaps) and (not self._waiting or self._gaps[0][0] < self._waiting[0].index)
 
-    def _reach_next(self) -> bool:
-        """Reports the gaps that no waiting delivery precedes. Returns whether a delivery waits."""
-        while self._gaps and self._follows_gap():
-            self._report(self._gaps.popleft()[1])
-        return bool(self._waiting)
+    async def _report_next_gap(self) -> None:
+        """Lets the listener run before the next delivery. The wait is limited, because it may stop this consumer."""
+        self._report(self._gaps.popleft()[1])
+        if self._on_gap is not None and (running := self.table.listeners.running()):
+            await asyncio.wait(running, timeout=GAP_LISTENER_WAIT)
 
     def _report_idle(self) -> None:
         """The dispatcher sends nothing after a timeout while it counts all handlers as occupied."""
