@@ -49,7 +49,8 @@ export const orderCanaries: readonly Canary[] = [
   canary('a held job stops all keys', ['progress'], () =>
     patch(Group, 'pump', (self, original) => {
       const limit = { get: () => (self.states.heldCount > 0 ? 'held' : undefined), configurable: true };
-      if (self.keyOrder) Object.defineProperty(self.keyOrder, 'limit', limit);
+      const hasRoomAhead = { value: false, configurable: true };
+      if (self.keyOrder) Object.defineProperties(self.keyOrder, { limit, hasRoomAhead });
       return original();
     }),
   ),
