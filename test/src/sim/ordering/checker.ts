@@ -203,7 +203,10 @@ export class Checker {
     const { job, attempts, deadLetteredAt = Infinity } = copy;
     const runs = attempts.map((attempt) => {
       // The answer to an outcome can wait long for the disk, so any later disturbance may be why it is missing.
-      const hasCause = this.isDisturbed(attempt.startedAt, Infinity);
+      // A timeout releases a running job only while the queue is unordered.
+      const { startedAt, endedAt = Infinity } = attempt;
+      const wasUnordered = this.unordered.some(({ from, to }) => from <= endedAt && to >= startedAt);
+      const hasCause = this.isDisturbed(startedAt, Infinity) || (this.scenario.hasTimeouts && wasUnordered);
       if (!attempt.isAccepted) this.count('runs that lost their message');
       return { ...attempt, mayHaveLapsed: !attempt.isAccepted && hasCause };
     });
