@@ -51,25 +51,11 @@ test('a central dispatcher keeps a subscription only for 60 seconds after losing
   assert.equal(remaining('end', 3700), 50);
 });
 
-test('recorded events may be lost only around the failure of a node', () => {
-  const confirmed = (count: number, from: number) =>
-    times(count, (id) => [[from + id / 4, 'confirmed', { id, dueMs: 0 }]]);
-  for (const name of ['kill node', 'freeze node']) {
-    const lost = (steps: Step[], workload = 'queues/http-recorded') =>
-      broken('replicated', workload, [...event(name, 'node2'), ...steps]);
-    assert.equal(lost(confirmed(3, 99.5)), 0, name);
-    assert.equal(lost(confirmed(3, 99.5), 'queues/job'), 3, name);
-    assert.equal(lost(confirmed(3, 90)), 3, name);
-    assert.equal(lost(confirmed(200, 120)), 200, name);
+test('no event may lose a confirmed post', () => {
+  for (const name of ['kill node', 'freeze node', 'silence NATS-NATS servers']) {
+    const steps: Step[] = [...event(name, 'node2'), [100, 'confirmed', { id: 1, dueMs: 0 }]];
+    assert.equal(broken('replicated', 'queues/http-recorded', steps), 1, name);
   }
-});
-
-test('a partition of NATS may lose recorded events until its end, but a reset of one node may not', () => {
-  const lost = (name: string, second: number) =>
-    broken('replicated', 'queues/http-recorded', [...event(name), [second, 'confirmed', { id: 1, dueMs: 0 }]]);
-  for (const name of ['silence NATS-NATS servers', 'reset NATS-NATS servers'])
-    assert.deepEqual([lost(name, 90), lost(name, 109), lost(name, 130)], [1, 0, 1], name);
-  assert.equal(lost('reset home-NATS servers', 100), 1);
 });
 
 test('a restart allows status 503 until the exit, and no connection until the start', () => {

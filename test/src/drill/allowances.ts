@@ -2,7 +2,7 @@
 import { DETECTION_MS } from './app/settings.js';
 import type { Ledger } from './ledger.js';
 import { SLACK_MS, type Violation } from './promises.js';
-import { always, onset, type Windows, whileAllDown, whileDown, whileStopping, wholeEvent } from './windows.js';
+import { always, type Windows, whileAllDown, whileDown, whileStopping, wholeEvent } from './windows.js';
 
 export interface Allowance {
   readonly kind: Violation['kind'];
@@ -21,7 +21,6 @@ export interface Allowance {
   readonly sentence: string;
 }
 
-const LEASE_MS = 10_000;
 /** Clients and edges are back "up to 10 s after" a dispatcher's return (guarantees.md). */
 const RECONNECT_MS = 10_000;
 
@@ -30,7 +29,7 @@ const DISPATCHER = /^(dispatcher|edge2?|central\d|node\d)$/;
 const CLUSTER_UPGRADE = /^(replicated|fixed-home): upgrade$/;
 const RESTART = /: (upgrade|rolling restart|restart \w+)$/;
 const NOT_RUNNING =
-  /^\S+ (Error: (connect ECONNREFUSED|read ECONNRESET|write EPIPE|socket hang up)|503 .*is still starting)/;
+  /^\S+ (Error: (connect ECONNREFUSED|(connect|read) ECONNRESET|write EPIPE|socket hang up)|503 .*is still starting)/;
 
 /** HTTP requests that only one dispatcher can take. */
 const httpTo = (machine: RegExp, workload: RegExp): Allowance[] => [
@@ -87,28 +86,6 @@ const FAILURES: readonly Allowance[] = [
     page: 'guarantees.md',
     sentence: 'AMQP clients are disconnected when their node or the home stops',
   },
-];
-
-const LOST_LEASE = {
-  kind: 'lost',
-  workload: /-recorded$/,
-  lagMs: LEASE_MS,
-  page: 'cluster-reference.md',
-  sentence: 'The owner loses its lease and cannot reach the home',
-} as const;
-
-const LOSSES: readonly Allowance[] = [
-  {
-    kind: 'lost',
-    workload: /-recorded$/,
-    during: /: kill (dispatcher|home|node)$/,
-    when: whileStopping(DISPATCHER),
-    page: 'push.md',
-    sentence: 'the response to a post does not wait for the queue',
-  },
-  { ...LOST_LEASE, during: /: (freeze (home|node|NATS)|silence home-NATS servers)$/, when: onset },
-  // Nodes can also lose their leases at the end of a partition. A reset of the routes causes one too.
-  { ...LOST_LEASE, during: /: (silence|reset) NATS-NATS servers$/, when: wholeEvent },
 ];
 
 const COSTS: readonly Allowance[] = [
@@ -183,7 +160,7 @@ const EDGE_FAILOVER = {
 };
 
 /** The readers of the events that `PROVIDERS` serve. */
-const EVENTS = /trades|^streams\/(ticks|filter|group|role|events|handler-\d+)$|^kinds\/.*events/;
+const EVENTS = /trades|^streams\/(ticks|filter|group|role|events|handler-\d+)$|^kinds\/.*events|-recording$/;
 
 const NEW_RUN = {
   ...GAP,
@@ -256,6 +233,14 @@ const GAPS: readonly Allowance[] = [
     page: 'subscribers.md',
     sentence: 'The delivery mode and the overflow policy `latest` report the [events]',
   },
+  {
+    ...GAP,
+    workload: /^queues\/defaults-late-group$/,
+    during: ANY,
+    when: always,
+    page: 'queues.md',
+    sentence: 'it begins at the oldest message, with a `gap` event for those that are deleted already',
+  },
   { ...EDGE_FAILOVER, workload: /^(streams|kinds)\//, during: /^relay: .*provider/ },
   {
     ...GAP,
@@ -275,7 +260,7 @@ const GAPS: readonly Allowance[] = [
   },
 ];
 
-export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...LOSSES, ...COSTS, ...REPEATS, ...GAPS];
+export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...COSTS, ...REPEATS, ...GAPS];
 
 function describes(allowance: Allowance, { kind, workload, error, factor = 1 }: Violation): boolean {
   if (allowance.kind !== kind || !allowance.workload.test(workload)) return false;

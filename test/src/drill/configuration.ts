@@ -61,6 +61,7 @@ export function dispatcherFile(
       jwt: { secret: SECRET },
       roles: {
         application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all' },
+        operator: { admin: ['queues'] },
         even: { subscribe: [1002, 2000 + revision], filter: 'tag == "even"' },
       },
     },

@@ -69,7 +69,7 @@ export const DEPLOYMENTS: Readonly<Record<string, Deployment>> = {
   },
   relay: {
     dispatchers: [...CENTRALS, 'edge', RANGE_EDGE],
-    areas: AREAS.filter((area) => area !== 'queues'),
+    areas: AREAS.filter((area) => !area.startsWith('queues')),
     targets: { ...TARGETS, edge: AREAS, central1: ['push'], central2: [] },
     // The providers stay with a central dispatcher that only the edge has lost.
     links: [

@@ -120,7 +120,7 @@ export class Drill implements Stage {
     this.broken.clear();
     await this.recover(
       () => [...lost(ledger), ...oversubscribed(ledger, 0)],
-      (each) => each.kind === 'lost' && this.isAllowed(each),
+      () => false,
     );
     return [...this.violations.filter(({ kind }) => kind !== 'lost'), ...review(ledger)];
   }

@@ -22,6 +22,8 @@ export interface ReaderRules {
   readonly skips?: boolean;
   /** Whether several connections feed the reader, so that their messages have no common order. */
   readonly isShared?: boolean;
+  /** Whether the reader must get its series from the start, or else a gap. */
+  readonly startsAtFirst?: boolean;
   /** Whether the numbers continue across the runs of handlers, so that a ring can hold a hole. */
   readonly spansRuns?: boolean;
   /** The interval of a series whose reader reloads at a gap, so that the gap must follow the last message of its hole. */
@@ -46,6 +48,8 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   | { readonly type: 'status'; readonly state: string; readonly reason: string }
   | ({ readonly type: 'received' } & Stamp)
   | { readonly type: 'closed' | 'began' | 'processed' | 'unsubscribed' | 'started' | 'exited' | 'filled' }
+  // A failed job has been found among the dead letters.
+  | { readonly type: 'kept' }
   | { readonly type: 'gap'; readonly reason: string }
   // A reader does not ask for its next message for this long.
   | { readonly type: 'busy'; readonly ms: number }

@@ -33,7 +33,7 @@ async function runOne(name: string): Promise<boolean> {
   const selected = (event: string) => new RegExp(values.event).test(event);
   // The upgrade starts with the old release, whose SDK its clients keep, so the other events get a system of their own.
   // Only the current release keeps the promises for services that have no option but their kind.
-  const released = deployment.areas.filter((area) => area !== 'kinds');
+  const released = deployment.areas.filter((area) => area !== 'kinds' && area !== 'queues/defaults');
   const results = [
     await runEvents(
       name,

@@ -135,6 +135,18 @@ test('a slow reader may be late only by its own bound', () => {
   assert.equal(kinds(review, ...slow(8000)), 'outdated');
 });
 
+test('a late group needs a gap for the messages before its first', () => {
+  const opened: Step = [0, 'opened', { startsAtFirst: true }];
+  assert.equal(kinds(review, opened, message(1, 1)), '');
+  assert.equal(kinds(review, opened, message(1, 2)), 'skipped');
+  assert.equal(kinds(review, opened, [1, 'gap'], message(1, 2)), 'dropped');
+});
+
+test('a failed job is not lost if it is among the dead letters', () => {
+  assert.equal(kinds(review, confirmed), 'lost');
+  assert.equal(kinds(review, confirmed, [2, 'kept']), '');
+});
+
 test('a busy reader is excused only until it asks for its next message', () => {
   const busy = (ms: number): Step[] => [...frozenView, [1, 'busy', { ms }]];
   assert.equal(kinds(review, ...busy(15_000)), '');

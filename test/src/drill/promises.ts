@@ -66,18 +66,21 @@ const violation = (kind: Violation['kind'], entry: Entry, detail: string, at = e
   detail: `${entry.id} ${detail}`,
 });
 
+const isDone = (ledger: Ledger, job: Entry): boolean =>
+  ledger.history(job).some(({ type }) => type === 'processed' || type === 'kept');
+
 export function lost(ledger: Ledger): Violation[] {
   return ledger
     .all('confirmed')
-    .filter((entry) => ledger.last('processed', entry) === undefined)
+    .filter((entry) => !isDone(ledger, entry))
     .map((entry) => violation('lost', entry, 'was confirmed, but never processed', ledger.dueTime(entry)));
 }
 
 function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
   if (reader.skips) return;
   const newest = new Map<string, number>();
-  // A reader may join anywhere.
-  let isExcused = true;
+  // Other readers may join anywhere.
+  let isExcused = !reader.startsAtFirst;
   let [gapAt, statusAt] = [-Infinity, -Infinity];
   let notifiedAt = reader.at;
   let previous: EntryOf<'received'> | undefined;
@@ -433,7 +436,7 @@ export function* unserved(ledger: Ledger): Iterable<Violation> {
     if (isOld(entry.at + entry.dueMs)) newestDue.set(entry.workload, entry);
   }
   for (const entry of newestDue.values()) {
-    if (ledger.last('processed', entry) === undefined) yield report(entry, 'is waiting');
+    if (!isDone(ledger, entry)) yield report(entry, 'is waiting');
   }
 }
 

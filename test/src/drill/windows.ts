@@ -13,8 +13,6 @@ export const wholeEvent: Windows = (event, ledger) => [{ from: event.at, to: nex
 /** From the event's first step to the next event. */
 export const always: Windows = ({ at }) => [{ from: at, to: Infinity }];
 
-export const onset: Windows = ({ at }) => [{ from: at, to: at }];
-
 const fromSignalTo =
   (end: 'exited' | 'ready') =>
   (machine: RegExp): Windows =>

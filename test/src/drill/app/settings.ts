@@ -1,7 +1,7 @@
 // What the drill and the processes of its application agree on.
 
 /** The first part of a workload's name. The workloads of an area depend on the same processes. */
-export const AREAS = ['streams', 'kinds', 'plant', 'sources', 'push', 'queues'] as const;
+export const AREAS = ['streams', 'kinds', 'plant', 'sources', 'push', 'queues', 'queues/defaults'] as const;
 export type Area = (typeof AREAS)[number];
 export type Role = 'clients' | 'provider' | 'bound' | 'worker' | 'upstream' | 'crowd';
 

@@ -13,6 +13,7 @@ import { lookups } from './lookups.js';
 import { ordered } from './ordered.js';
 import { plant } from './plant.js';
 import { push } from './push.js';
+import { queueDefaults } from './queue-defaults.js';
 import { quotes } from './quotes.js';
 import { recording } from './recording.js';
 import { sources } from './sources.js';
@@ -44,6 +45,7 @@ export const WORKLOADS = [
   commands,
   ordered,
   tenants,
+  queueDefaults,
   bulk,
 ];
 
