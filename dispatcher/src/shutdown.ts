@@ -64,6 +64,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const leaving = clustering.leave();
   if (leaving !== undefined) await leaving;
 
+  modules.registry.nextRuns.startWaiting(modules.registry.allStreams());
   core.stopping = true;
   host.refuseNew();
   for (const stream of modules.registry.allStreams()) stream.specialLanes?.sendHeldMessages();

@@ -30,7 +30,7 @@ const nameOf = (request: Resendable): string => `${request.origin}\u0100${idOf(r
 export function resendableOf(peer: Peer, service: ServiceDefinition, fields: payload.Request): Resendable | undefined {
   const { call, refetch, nextRun, execution, start } = fields;
   const { isDownstream, nonceKey } = peer;
-  if (!(call || refetch) || service.cache !== undefined || service.push || nonceKey === '') return undefined;
+  if (!(call || refetch) || service.push || nonceKey === '') return undefined;
   const id = isDownstream ? fields.stream?.slice() : fields.request;
   if (id === undefined) return undefined;
   const needsOnlyResult = isDownstream ? nextRun || execution !== undefined : start.from === payload.StartFrom.LIVE;

@@ -36,6 +36,30 @@ async function setUp(service: object, caller = CENTRE, broken = caller) {
   return { runs, client, advance, link, reconnect };
 }
 
+for (const [kind, service] of Object.entries(SERVICES)) {
+  for (const [when, endsAfter] of [
+    ['before', 500],
+    ['after', 4000],
+  ] as const) {
+    test(`a call of the ${kind} service with a cache runs once if it ends ${when} its caller's return`, async () => {
+      const { system, provide, advance } = await standalone({ deadline: '40s', ...service, cache: '1ms' });
+      const runs = await provide(silent);
+      const answer = call(new Client(system.dial(CENTRE)));
+      await advance(100);
+      system.network.links(CENTRE).at(-1)!.cut();
+      await advance(500);
+      if (when === 'after') system.network.restore(CENTRE);
+      await advance(endsAfter);
+      runs[0]!.respond('first', { final: true });
+      await advance(100);
+      system.network.restore(CENTRE);
+      await advance(12_000);
+      assert.equal(runs.length, 1);
+      assert.equal(await answer, 'first');
+    });
+  }
+}
+
 const ROUTES = [
   ['its link', CENTRE, CENTRE],
   ['its link to an edge', EDGE, EDGE],

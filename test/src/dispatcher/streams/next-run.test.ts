@@ -305,6 +305,31 @@ for (const [where, start] of topologies) {
   });
 }
 
+test('half of an odd concurrency is rounded up', async () => {
+  const { provide, client, advance } = await standalone({ ...CALLS, concurrency: 3 });
+  const [caller, runs] = [client(), await provide(silent)];
+  for (let count = 0; count < 4; count++) {
+    void call(caller);
+    await advance(1500);
+  }
+  assert.equal(running(runs), 2);
+});
+
+test('a stopping dispatcher starts and answers a run that waits for the previous one', async () => {
+  const topology = await standalone(CALLS);
+  const { provide, client, advance, system } = topology;
+  const [caller, runs] = [client(), await provide(silent)];
+  const first = call(caller);
+  await advance(100);
+  const second = call(caller);
+  await advance(100);
+  void system.dispatchers.get(CENTRE)!.stop();
+  await advance(100);
+  await finish(runs, topology);
+  assert.equal(runs.length, 2);
+  assert.deepEqual([await first, await second], ['run 0', 'run 1']);
+});
+
 test('a run that waits for the previous one is not listed as lacking a provider', async () => {
   const { provide, client, advance } = await standalone(CALLS);
   await provide(silent);
