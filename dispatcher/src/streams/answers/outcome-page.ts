@@ -23,7 +23,7 @@ export interface CallOutcome {
 export class SharedOutcome implements CallOutcome {
   readonly code: number;
   readonly params: string;
-  readonly result: Uint8Array | undefined;
+  readonly result: Uint8Array | undefined = undefined;
   readonly ending: Ending;
   private uses = 0;
 
