@@ -36,6 +36,8 @@ export interface QueueState {
   readonly removed: readonly Range[];
   /** Total size of the messages that were deleted from the middle of the queue, in bytes. */
   readonly freed?: number;
+  /** Number of messages that an operator has removed, purged with a filter or redriven. */
+  readonly withdrawn?: number;
   /** Whether the queue was missing from the last configuration. */
   readonly orphaned?: boolean;
 }
@@ -107,15 +109,14 @@ export class Declaration implements QueueDeclaration {
   }
 
   encode(
-    { last, floor, freed = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> },
+    { last, floor, freed = 0, withdrawn = 0 }: Omit<QueueState, 'removed'> & { readonly removed?: Iterable<Range> },
     orphaned = false,
   ): Uint8Array {
     const head = heads.get(this) ?? this.encodeHead();
     // The record of a queue that is being consumed changes with nearly every commit.
     if (floor > 0) heads.set(this, head);
-    return encoder.encode(
-      `${head},"last":${last},"floor":${floor},"freed":${freed}${orphaned ? ',"orphaned":true' : ''}}`,
-    );
+    const optional = `${withdrawn > 0 ? `,"withdrawn":${withdrawn}` : ''}${orphaned ? ',"orphaned":true' : ''}`;
+    return encoder.encode(`${head},"last":${last},"floor":${floor},"freed":${freed}${optional}}`);
   }
 
   /** Returns the constant part of the record: a JSON object without its closing brace. */
@@ -142,9 +143,10 @@ export class Declaration implements QueueDeclaration {
         throw new Error('code, last and floor must be integers');
       const outdated = stored.version < RECORD_VERSION;
       const record = outdated ? upgradeRecord(stored, Math.max(stored.last, lastStored)) : stored;
-      const { code, name, amqp, by, options, last, floor, removed = [], freed = 0, orphaned } = record;
+      const { code, name, amqp, by, options, last, floor, removed = [], freed = 0, withdrawn = 0, orphaned } = record;
       const declaration = new Declaration({ code, name, options: withStoredRetry(options), amqp }, by);
-      return { declaration, state: { last, floor, removed, freed, ...(orphaned === true && { orphaned }) }, outdated };
+      const optional = { ...(withdrawn > 0 && { withdrawn }), ...(orphaned === true && { orphaned }) };
+      return { declaration, state: { last, floor, removed, freed, ...optional }, outdated };
     } catch (cause) {
       throw new TrunklineError('STORE_DAMAGED', 'the record of a queue cannot be read', { cause });
     }

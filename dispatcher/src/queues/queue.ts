@@ -64,6 +64,7 @@ export class Queue {
   private lastStored = 0;
   private lastAssigned = 0;
   private lastDeleted = 0;
+  private withdrawnCount = 0;
   private firstArriving = Number.POSITIVE_INFINITY;
   private isClosed = false;
   private isStopped = false;
@@ -99,6 +100,11 @@ export class Queue {
   /** Messages up to this sequence number are deleted. */
   get floor(): number {
     return this.lastDeleted;
+  }
+
+  /** Number of messages that `remove` has ever deleted. No group misses them. */
+  get withdrawn(): number {
+    return this.withdrawnCount;
   }
 
   /** Messages from this sequence number on are being offered to consumers for the first time. */
@@ -250,6 +256,7 @@ export class Queue {
   /** Initializes the queue from its stored metadata and its range of stored messages. */
   restore(state: QueueState, stored: { first: number; last: number; bytes: number } | undefined): void {
     this.isRestored = true;
+    this.withdrawnCount = state.withdrawn ?? 0;
     this.lastStored = Math.max(state.last, stored?.last ?? 0);
     this.lastAssigned = this.last;
     this.lastDeleted = Math.max(state.floor, stored === undefined ? this.last : stored.first - 1);
@@ -470,6 +477,7 @@ export class Queue {
   remove(sequence: number, hasMoved = false): boolean {
     if (sequence <= this.floor || sequence > this.last || this.removed.has(sequence)) return false;
     if (!hasMoved) this.releaseIds(sequence, sequence);
+    this.withdrawnCount++;
     this.unwanted?.forget(sequence, sequence);
     this.removed.add(sequence, sequence);
     this.chunkSizes.free(sequence, sequence);

@@ -104,3 +104,19 @@ test('the filter "true" joins the running consumers of a group only if they have
   for (const filter of ['true', ''])
     assert.deepEqual(await consume(system, { group: 'eu', filter }), ['FILTER_INVALID']);
 });
+
+test('a late group gets a gap for consumed messages, but not for removed ones, also after a crash', async () => {
+  const system = await startQueueSystem();
+  const [provider, client] = [system.provider(), system.client()];
+  for (const body of 'abcde') await settled(system, provider.publish(QUEUE, body));
+  for (const sequence of [1, 3]) await settled(system, client.queues.remove(QUEUE, sequence));
+  await system.server.restart();
+  const missedBy = async (group: string) => {
+    const counts: number[] = [];
+    const consumer = system.client().consume(QUEUE, { group }, () => {});
+    consumer.on('gap', ({ count }) => counts.push(count));
+    await system.advance(500);
+    return counts;
+  };
+  assert.deepEqual([await missedBy('first'), await missedBy('late')], [[], [3]]);
+});

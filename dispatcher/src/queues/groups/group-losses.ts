@@ -25,8 +25,14 @@ export class GroupLosses {
       first: Math.max(first, next),
       last,
     }));
-    if (!isNamed) this.missed = missed;
-    else for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
+    if (!isNamed) {
+      this.missed = missed;
+      return;
+    }
+    for (const { first, last } of missed) this.addUnreported(last - first + 1, first, last);
+    // The messages that an operator has withdrawn are no loss, although they may lie within the reported range.
+    const count = Math.min(this.unreported.count, queue.last - queue.depth - queue.withdrawn);
+    this.unreported = count > 0 ? { ...this.unreported, count } : { count: 0, first: 0, last: 0 };
   }
 
   skipRecorded(): void {
