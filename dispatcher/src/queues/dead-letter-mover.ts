@@ -49,9 +49,11 @@ export class DeadLetterMover {
       // The attributes may have made the message larger than `maxBytes`.
       ignoresLimits: named === 0 && target.depth + target.publishBuffer.count === 0,
       assigned: () => confirm.assigned?.(),
-      stored: (...outcome) => {
+      stored: (number, stored, copy) => {
         this.refusals.delete(code);
-        confirm.stored(...outcome);
+        const idOrigin = origin.queue.idOriginOf(sequence);
+        if (idOrigin !== undefined) target.idOrigins.add(copy, idOrigin);
+        confirm.stored(number, stored, copy);
       },
       refused: (_number, _count, refusal) => this.refused(code, refusal, confirm),
     });

@@ -3,6 +3,7 @@ import { deadLetterCodeOf } from '../options/dead-letter-codes.js';
 import type { QueueSettings } from '../options/tables/queues.js';
 import type { QueueState } from './declaration.js';
 import type { Group } from './groups/group.js';
+import { type IdOrigin, IdOrigins } from './publish/id-origins.js';
 import { MessageIds } from './publish/message-ids.js';
 import { type PublishBatch, PublishBuffer } from './publish/publish-buffer.js';
 import type { Confirm, PublishLimit, PublishRefusal } from './publish/publisher.js';
@@ -56,6 +57,7 @@ export class Queue {
   private lazyCompactor: Compactor | undefined = undefined;
   private lazyMeter: SizeMeter | undefined = undefined;
   private ids: MessageIds | undefined = undefined;
+  private origins: IdOrigins | undefined = undefined;
   /** Created when a group first skips a message. */
   private unwanted: UnwantedMessages | undefined = undefined;
   private recordedGaps: RecordedGaps | undefined = undefined;
@@ -148,6 +150,16 @@ export class Queue {
   get messageIds(): MessageIds {
     this.ids ??= new MessageIds(this);
     return this.ids;
+  }
+
+  get idOrigins(): IdOrigins {
+    this.origins ??= new IdOrigins(this);
+    return this.origins;
+  }
+
+  /** Returns the publish that has used up the ID of a message, if it has one. */
+  idOriginOf(sequence: number): IdOrigin | undefined {
+    return this.origins?.of(sequence) ?? (this.ids?.holds(sequence) ? { queue: this, sequence } : undefined);
   }
 
   get reclaimer(): Reclaimer {
@@ -491,14 +503,17 @@ export class Queue {
 
   /** Frees the IDs of the stored messages in a range that an operator is about to delete. */
   releaseIds(first: number, last: number): void {
-    const { ids } = this;
-    if (ids === undefined || ids.size === 0 || last <= this.floor) return;
+    const { ids, origins } = this;
+    if ((!ids?.size && origins === undefined) || last <= this.floor) return;
     const stored = new Ranges();
     for (const hole of this.removed.holes(Math.max(first, this.floor + 1), last)) stored.add(hole.first, hole.last);
     // Without `retain`, a processed message is as good as deleted, and a repeated publish must not run it again.
     if (this.options.retain === 0)
       for (const done of this.groupSet.settledIn([...stored])) stored.remove(done.first, done.last);
-    for (const range of stored) ids.release(range);
+    for (const range of stored) {
+      ids?.release(range);
+      origins?.release(range);
+    }
   }
 
   /** Returns the ID records that `releaseIds` has changed, for the commit that stores the deletion. */
@@ -508,6 +523,7 @@ export class Queue {
 
   stopTimers(): void {
     this.ids?.stop();
+    this.origins?.stop();
     this.isStopped = true;
     this.retention.stop();
     this.lazyReclaimer?.stop();
@@ -522,6 +538,7 @@ export class Queue {
   close(reason: string): void {
     this.isClosed = true;
     this.ids?.clear();
+    this.origins?.clear();
     this.isStopped = true;
     this.retention.stop();
     this.lazyReclaimer?.stop();

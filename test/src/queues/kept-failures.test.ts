@@ -253,3 +253,47 @@ test('a higher limit of the queue makes room for the failed jobs that wait', asy
   await system.advance(2000);
   assert.deepEqual(await listed(), ['jobs: 0', 'jobs (dead letters): 2']);
 });
+
+for (const dead of [KEPT, DEAD]) {
+  const startFailing = async (options: object = {}) => {
+    const own = dead === DEAD ? { deadLetter: DEAD, ...options } : options;
+    const setup = await start(own, { code: DEAD, kind: 'queue' });
+    const publish = (id: string) => setup.done(setup.provider.publish(QUEUE, id, { id }));
+    const consumer = await setup.work(gone);
+    for (const id of 'abcd') await publish(id);
+    await setup.system.advance(500);
+    await setup.done(consumer.stop());
+    return { ...setup, publish };
+  };
+
+  test(`removing a job from dead letter queue ${dead}, or after its redrive, frees its ID across a crash`, async () => {
+    const { system, client, done, publish } = await startFailing();
+    await done(client.queues.redrive(dead, { limit: 1 }));
+    await system.advance(100);
+    await system.server.restart();
+    await system.advance(61_000);
+    assert.deepEqual([await publish('a'), await publish('b')], [1, 2]);
+    await done(client.queues.remove(QUEUE, 5));
+    await done(client.queues.remove(dead, 2));
+    await system.server.restart();
+    await system.advance(5000);
+    assert.deepEqual([await publish('a'), await publish('b'), await publish('c')], [6, 7, 3]);
+    await done(client.queues.purge(dead));
+    assert.deepEqual([await publish('c'), await publish('d'), await publish('a')], [8, 9, 6]);
+  });
+
+  test(`removing an old job from dead letter queue ${dead} does not free a later use of its ID`, async () => {
+    const { system, client, done, publish } = await startFailing({ deduplication: { window: '10s' } });
+    await system.advance(11_000);
+    assert.equal(await publish('a'), 5);
+    await done(client.queues.remove(dead, 1));
+    assert.equal(await publish('a'), 5);
+    await system.advance(61_000);
+    system.server.disk.crash();
+    const { records } = await system.server.disk.attach().open();
+    assert.deepEqual(
+      [...records.keys()].filter((key) => key.startsWith('origin/')),
+      [],
+    );
+  });
+}

@@ -201,6 +201,15 @@ export class MessageIds {
     if (!this.timer.active) this.arm();
   }
 
+  /** Whether the window has the ID of a message. */
+  holds(sequence: number): boolean {
+    const { blocks } = this;
+    const at = firstWhere(blocks.size, (index) => blocks.at(index)!.sequences.at(-1)! >= sequence);
+    if (at === blocks.size) return false;
+    const { ids, sequences } = blocks.at(at)!;
+    return this.sequences.get(ids[firstWhere(ids.length, (index) => sequences[index]! >= sequence)]!) === sequence;
+  }
+
   /** Forgets the IDs of a range of messages, so that they can be published again. */
   release({ first, last }: Range): void {
     const { blocks, queue } = this;

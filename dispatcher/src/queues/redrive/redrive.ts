@@ -296,7 +296,9 @@ class Redrive {
       ignoresLimits: this.unblocks(route),
       // The commit that stores the copy also removes the dead letter, so after a crash exactly one of them exists.
       assigned: () => setMoving(true),
-      stored: () => {
+      stored: (_number, _count, copy) => {
+        const idOrigin = source.idOriginOf(sequence);
+        if (idOrigin !== undefined) route.queue?.idOrigins.add(copy, idOrigin);
         if (!source.closed) source.remove(sequence, true);
         source.counters.redriven++;
         this.count(route);

@@ -1,4 +1,5 @@
 import type { Confirm } from '../publish/publisher.js';
+import type { Queue } from '../queue.js';
 import type { Queues } from '../queues.js';
 import { metaOf } from '../storage/stored-message.js';
 import { movedCopy, redrivenCopy } from './dead-letter-attributes.js';
@@ -9,6 +10,8 @@ export interface RedriveRoute {
   /** Service code of the original queue. */
   readonly code: number;
   readonly group: string;
+  /** The original queue, if the message returns to it directly. */
+  readonly queue?: Queue;
   /** Whether the message left that queue because its TTL expired. */
   readonly hadExpired?: boolean;
   /** Whether the message loses that queue's entries in its `x-death` header. */
@@ -48,7 +51,7 @@ export function nativeRoute(queues: Queues, bytes: Uint8Array, at: number): Redr
     return `the filter of ${whose} in queue ${code} excludes the message`;
   };
   const send = (confirm: Confirm) => origin.publishBuffer.append(copy(), 0, copy().length, 1, 0, confirm);
-  return { code, group, hadExpired: deadReason === 'expired', obstacle, send };
+  return { code, group, queue: origin, hadExpired: deadReason === 'expired', obstacle, send };
 }
 
 /** A queue that an operator has named in place of the original queues. */

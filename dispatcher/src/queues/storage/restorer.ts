@@ -22,7 +22,7 @@ import { RecordList, type RecordSet } from './record-set.js';
 import type { Damage, StoreContents } from './store.js';
 
 /** The kinds of records that accompany a queue's own record. Each key starts with the kind and the queue ID. */
-const KINDS = ['publisher', 'published', 'group', 'page', 'removed', 'ids', 'gaps'] as const;
+const KINDS = ['publisher', 'published', 'group', 'page', 'removed', 'ids', 'origin', 'gaps'] as const;
 const QUEUE_PREFIX = 'queue/';
 type RecordKind = (typeof KINDS)[number];
 
@@ -132,7 +132,17 @@ export class Restorer {
     for (const { queue, first, last } of stored.values()) {
       this.onDamage({ queue, first, last, message: 'the store contains messages of a queue whose record is missing' });
     }
+    this.restoreIdOrigins(new Map(restored.map(({ queue }) => [queue.id, queue])));
     return restored;
+  }
+
+  private restoreIdOrigins(queues: ReadonlyMap<number, Queue>): void {
+    for (const [id, queue] of queues) {
+      for (const { kind, key, name, bytes } of this.records.get(id) ?? []) {
+        if (kind !== 'origin') continue;
+        if (!this.decoded(key, () => queue.idOrigins.restore(Number(name), bytes, queues))) this.orphans.push(key);
+      }
+    }
   }
 
   /** Restores a queue's deduplication window, without the IDs of messages that the store has lost. */
