@@ -12,6 +12,7 @@ import { QueueGroups } from './queue-groups.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { type Range, Ranges } from './ranges.js';
 import { RecordedGaps } from './recorded-gaps.js';
+import { RecordedServices } from './recorded-services.js';
 import { ChunkSizes } from './storage/chunk-sizes.js';
 import { ChunkSource } from './storage/chunk-source.js';
 import { Compactor } from './storage/compactor.js';
@@ -61,6 +62,7 @@ export class Queue {
   /** Created when a group first skips a message. */
   private unwanted: UnwantedMessages | undefined = undefined;
   private recordedGaps: RecordedGaps | undefined = undefined;
+  private services: RecordedServices | undefined = undefined;
   private isRestored = false;
   private storedFloor = 0;
   private lastStored = 0;
@@ -132,6 +134,16 @@ export class Queue {
   ensureGaps(): RecordedGaps {
     this.recordedGaps ??= new RecordedGaps(this);
     return this.recordedGaps;
+  }
+
+  /** Undefined unless a service has recorded into this queue. */
+  get recordedServices(): RecordedServices | undefined {
+    return this.services;
+  }
+
+  ensureRecordedServices(): RecordedServices {
+    this.services ??= new RecordedServices(this);
+    return this.services;
   }
 
   get closed(): boolean {

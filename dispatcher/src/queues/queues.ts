@@ -26,6 +26,7 @@ import { QueueDirectory, type QueueEntry } from './queue-directory.js';
 import type { DeadLetter, QueueHost } from './queue-host.js';
 import { QueueTime } from './queue-time.js';
 import { gapsRecord } from './recorded-gaps.js';
+import { servicesRecord } from './recorded-services.js';
 import type { AttributeWriter } from './redrive/dead-letter-attributes.js';
 import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
@@ -607,6 +608,7 @@ export class Queues implements QueueHost {
     if (recorded) this.committer.record(queueRecord(id), null);
     if (!queue.durable) return;
     if (queue.gaps !== undefined) this.committer.record(gapsRecord(id), null);
+    if (queue.recordedServices !== undefined) this.committer.record(servicesRecord(id), null);
     for (const page of queue.removed.storedPages()) this.committer.record(removedRecord(id, page), null);
     for (const group of groups) this.committer.deleteGroup(group);
     for (const publisher of queue.publishBuffer.publishers.values()) this.committer.forgetPublisher(queue, publisher);

@@ -1,7 +1,8 @@
 import { bodyStart, keyBytes, OFFSET, paramsKey, singleMessage, Type } from '@trunkline/proto/internal';
+import { hashOf } from '../core/hash.js';
 import { type Destination, lackMemory, type MemoryBudget } from '../memory/budget.js';
 import type { Confirm, PublishRefusal, Queue, QueueName, Queues } from '../queues/index.js';
-import type { RecordDefinition } from '../routing/service.js';
+import type { RecordDefinition, ServiceDefinition } from '../routing/service.js';
 
 /** Called with the destination queues of a response. Returns false if the response must not be published. */
 type Admits = (queues: readonly Destination[]) => boolean;
@@ -34,6 +35,9 @@ export interface StoreEvents {
   done(): void;
 }
 
+/** Maximum number of streams whose start is remembered. Beyond it, every start counts as a loss. */
+const MAX_STARTED = 100_000;
+
 const NO_MEMORY: PublishRefusal = {
   code: 'LIMIT_EXCEEDED',
   message: 'the recording queue lacks memory during the memory alarm',
@@ -56,8 +60,8 @@ export class RecordingTargets {
   exchanges: ExchangePort | undefined = undefined;
   /** Number of messages that the queues have neither stored nor refused yet. */
   unconfirmed = 0;
-  /** The keys of the configured recordings that have had a response. */
-  private readonly started = new Set<string>();
+  /** The hashed keys of the recorded streams that have had a response. */
+  private readonly started = new Set<number>();
   private readonly resumed = new WeakSet<Queue>();
 
   constructor(
@@ -79,10 +83,35 @@ export class RecordingTargets {
     }
   }
 
+  /**
+   * Tells each queue which services record into it, and which of those that once did are served without it.
+   * @param definitionOf Returns the definition that serves a code.
+   */
+  noteServices(
+    services: Iterable<ServiceDefinition>,
+    definitionOf: (code: number) => ServiceDefinition | undefined,
+  ): void {
+    for (const { from, record } of services)
+      for (const queue of record ? this.queuesOf(record) : []) queue.ensureRecordedServices().note(from, true);
+    for (const { queue } of this.queues().allStored()) {
+      const { recordedServices } = queue;
+      if (recordedServices === undefined) continue;
+      for (const code of recordedServices.codes()) {
+        const definition = definitionOf(code);
+        if (definition === undefined) continue;
+        const { record } = definition;
+        // The queues of an exchange are unknown until the broker has started.
+        if (record?.exchange !== undefined && this.exchanges === undefined) continue;
+        recordedServices.note(code, record !== undefined && this.queuesOf(record).includes(queue));
+      }
+    }
+  }
+
   private mark(record: RecordDefinition, marker: Uint8Array): void {
     const key = paramsKey(marker.subarray(bodyStart(marker, 0)));
-    const isLoss = key === '' || this.started.has(key);
-    if (!isLoss) this.started.add(key);
+    const hash = hashOf(key);
+    const isLoss = key === '' || this.started.has(hash) || this.started.size >= MAX_STARTED;
+    if (!isLoss) this.started.add(hash);
     for (const queue of this.queuesOf(record)) if (isLoss || queue.wasRestored) addGap(queue);
   }
 

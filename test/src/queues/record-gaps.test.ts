@@ -113,6 +113,48 @@ test('a recording that a reload has interrupted has a gap', async () => {
   assert.equal(await readAll(system), '1 gap 2');
 });
 
+for (const restarts of [false, true]) {
+  test(`a pushed service that has run without its recording has one gap${restarts ? ', across crashes' : ''}`, async () => {
+    const system = await startQueueSystem({}, [posted]);
+    for (const [index, service] of [posted, { code: 1, ...pushed }, posted, posted].entries()) {
+      system.server.reload(configure([{ code: QUEUE, kind: 'queue' }, service], { dataDirectory: '/data' }));
+      await stored(system);
+      if (restarts) await system.server.restart();
+      const provider = system.provider();
+      await stored(system);
+      await settled(system, push(provider, 1, `${index}`, { params: {} }));
+    }
+    assert.equal(await readAll(system), '0 gap 2 3');
+  });
+}
+
+const active = { code: 1, record: { queue: QUEUE, params: 'active' } };
+
+test('a stream that is recorded while it is watched has a gap between those times', async () => {
+  const system = await startQueueSystem({}, [active]);
+  const { send } = await serve(system);
+  for (const [params, text] of ['a', 'b', 'a'].map((each, index) => [each, `${each}${index}`] as const)) {
+    const client = system.client();
+    client.subscribe(1, { params }, () => {});
+    await system.advance(100);
+    await send(text, text);
+    await settled(system, client.close());
+    await system.advance(60_000);
+  }
+  assert.equal(await readAll(system), 'a0 a0 b1 b1 gap a2 a2');
+});
+
+test('recorded calls have no gaps', async () => {
+  const system = await startQueueSystem({}, [{ ...active, serves: 'calls' }]);
+  system.provider().provide(1, (run) => {
+    run.respond('answer');
+    run.end();
+  });
+  await system.advance(100);
+  for (let count = 0; count < 2; count++) await settled(system, system.client().request(1, { params: 'a' }));
+  assert.equal(await readAll(system), 'answer answer');
+});
+
 test('a full queue stores a gap for the responses that it refuses, even if none follows', async () => {
   const system = await startQueueSystem({ maxMessages: 2 }, [recorded]);
   const { send } = await serve(system, '1', '2', '3', '4');

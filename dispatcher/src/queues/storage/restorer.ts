@@ -22,7 +22,7 @@ import { RecordList, type RecordSet } from './record-set.js';
 import type { Damage, StoreContents } from './store.js';
 
 /** The kinds of records that accompany a queue's own record. Each key starts with the kind and the queue ID. */
-const KINDS = ['publisher', 'published', 'group', 'page', 'removed', 'ids', 'origin', 'gaps'] as const;
+const KINDS = ['publisher', 'published', 'group', 'page', 'removed', 'ids', 'origin', 'gaps', 'recorded'] as const;
 const QUEUE_PREFIX = 'queue/';
 type RecordKind = (typeof KINDS)[number];
 
@@ -173,8 +173,10 @@ export class Restorer {
       if (forgot) this.host.publisherChanged(queue, publisher);
     }
     this.restoreIds(queue, records);
-    for (const { kind, key, bytes } of records)
+    for (const { kind, key, bytes } of records) {
       if (kind === 'gaps') this.decoded(key, () => queue.ensureGaps().restore(bytes));
+      else if (kind === 'recorded') this.decoded(key, () => queue.ensureRecordedServices().restore(bytes));
+    }
     const pages = this.readPages(records, groups);
     for (const [name, head] of groups) {
       const state = this.stateOf(queue, name, head, pages?.get(name) ?? []);
