@@ -120,3 +120,17 @@ test('a late group gets a gap for consumed messages, but not for removed ones, a
   };
   assert.deepEqual([await missedBy('first'), await missedBy('late')], [[], [3]]);
 });
+
+test('a full queue without a named group names the remedy for private copies', async () => {
+  const system = await startQueueSystem({ maxMessages: 1 });
+  const provider = system.provider();
+  await settled(
+    system,
+    system
+      .client()
+      .consume(QUEUE, { group: null }, () => {})
+      .accepted(),
+  );
+  await settled(system, provider.publish(QUEUE, 'a'));
+  await assert.rejects(settled(system, provider.publish(QUEUE, 'b')), { code: 'QUEUE_FULL', message: /"dropOldest"/ });
+});

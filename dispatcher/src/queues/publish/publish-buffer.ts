@@ -295,7 +295,8 @@ export class PublishBuffer {
     // Messages that would not even fit into an empty queue must not displace the retained ones.
     if (room.messages < 0 || room.bytes < 0) return QUEUE_FULL;
     if (!queue.makeRoom(room) && !queue.sizeMeter.isStopped) return 'undecided';
-    return this.fits(bytes, count, maxMessages, maxBytes) ? undefined : QUEUE_FULL;
+    if (this.fits(bytes, count, maxMessages, maxBytes)) return undefined;
+    return queue.groups.size === 0 && confirm.needsRoom !== true ? FULL_WITHOUT_GROUP : QUEUE_FULL;
   }
 
   private fits(bytes: number, count: number, maxMessages: number, maxBytes: number): boolean {
@@ -486,6 +487,11 @@ const QUEUE_FULL: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
   message: 'the queue is full',
   retryable: true,
+});
+const FULL_WITHOUT_GROUP: PublishRefusal = Object.freeze({
+  ...QUEUE_FULL,
+  message:
+    'the queue is full, and keeps its messages for its first named group: start one, or set "full": "dropOldest" if all consumers take private copies',
 });
 const LENGTH_LIMIT: PublishRefusal = Object.freeze({
   code: 'QUEUE_FULL',
