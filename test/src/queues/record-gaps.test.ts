@@ -117,9 +117,9 @@ for (const restarts of [false, true]) {
   test(`a pushed service that has run without its recording has one gap${restarts ? ', across crashes' : ''}`, async () => {
     const system = await startQueueSystem({}, [posted]);
     for (const [index, service] of [posted, { code: 1, ...pushed }, posted, posted].entries()) {
-      system.server.reload(configure([{ code: QUEUE, kind: 'queue' }, service], { dataDirectory: '/data' }));
-      await stored(system);
-      if (restarts) await system.server.restart();
+      const configuration = configure([{ code: QUEUE, kind: 'queue' }, service], { dataDirectory: '/data' });
+      if (restarts) await Object.assign(system.server, { configuration }).restart();
+      else system.server.reload(configuration);
       const provider = system.provider();
       await stored(system);
       await settled(system, push(provider, 1, `${index}`, { params: {} }));
@@ -145,7 +145,7 @@ test('a stream that is recorded while it is watched has a gap between those time
 });
 
 test('recorded calls have no gaps', async () => {
-  const system = await startQueueSystem({}, [{ ...active, serves: 'calls' }]);
+  const system = await startQueueSystem({}, [{ ...active, serves: 'calls', deadline: '30s' }]);
   system.provider().provide(1, (run) => {
     run.respond('answer');
     run.end();
