@@ -1,12 +1,13 @@
 import { exactText } from '@trunkline/dispatcher/internal/words';
 import type { TrunklineError } from '@trunkline/proto';
+import { printableJson } from '@trunkline/proto/internal';
 import type { ConsumeOptions, Consumer, QueueMessage } from '@trunkline/subscriber/core';
 import { type Command, type Input, integerOf } from '../command.js';
 import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { toJson } from '../json.js';
 import { outputHelp } from '../message-output.js';
-import { printError, stdout } from '../output.js';
+import { note, printError, stdout } from '../output.js';
 import { fileSize, Progress } from '../progress.js';
 import { WaitingCount } from '../waiting-count.js';
 import { definedOnly, gapFields, gapText, QUIET_MS, Watch, watchOptions } from '../watch.js';
@@ -39,7 +40,8 @@ If the output is a pipe and the reading program fails, the messages in the pipe 
 
 With --json, a message has the format of \`sub --json\`, plus "deliveries" (the delivery count), "redelivered"
 (a consumer may have received it before), "publishedAt" (ms since the Unix epoch) and "id".
-Other lines are events, with "event" set to gap, error or end.
+Standard output contains only messages. Events go to standard error, with --json as objects whose "event" is gap,
+error or end.
 
 ${outputHelp}
 
@@ -187,8 +189,9 @@ class Reader {
     if (this.idle !== undefined) this.quiet = setTimeout(() => this.watch.finish(Exit.OK), this.idle);
   }
 
+  /** Events stay out of standard output, because a program that fails on one would lose acknowledged messages. */
   private event(fields: object, text: string): void {
-    if (this.watch.output.json) stdout.json(toJson(fields));
+    if (this.watch.output.json) note(printableJson(toJson(fields)));
     else printError(text);
   }
 

@@ -9,6 +9,7 @@ import { until } from '../support/wait.js';
 const services = [
   { code: 4001, kind: 'queue', storage: 'memory', retain: '1h', retry: QUICK_RETRY },
   { code: 4002, kind: 'queue', storage: 'memory', retain: '1h', ackTimeout: '300ms', retry: QUICK_RETRY },
+  { code: 4003, kind: 'queue', storage: 'memory' },
 ];
 const silent = { debug() {}, info() {}, warn() {}, error() {} };
 const NOWHERE = 'tcp://127.0.0.1:1';
@@ -69,6 +70,27 @@ test('consume returns unwritten messages to the group on a signal or a closed pi
   const rest = start('consume', '4001', '--group', 'h', '--idle', '500ms');
   assert.equal(await rest.exited, 0, rest.err);
   assert.equal(stopped.lines.length + rest.lines.length, 200, 'every message is printed exactly once');
+});
+
+test('consume --json reports a gap on standard error, so that publish accepts its output', async (context) => {
+  const { daemon, provider, start } = await bench(context);
+  await provider.publishMany(4003, bodies(3, 1));
+  const first = start('consume', '4003', '--group', 'g', '--count', '1');
+  assert.equal(await first.exited, 0, first.err);
+  await until(async () => {
+    const peek = start('peek', '4003', '--json');
+    assert.equal(await peek.exited, 0, peek.err);
+    return peek.lines.length === 2;
+  }, 'the first message is deleted');
+  const late = start('consume', '4003', '--group', 'late', '--count', '2', '--json');
+  assert.equal(await late.exited, 0, late.err);
+  assert.deepEqual(
+    late.objects.map(({ sequence }) => sequence),
+    [2, 3],
+  );
+  assert.match(late.err, /^\{"event":"gap","count":1,"first":1,"last":1,/m);
+  const copy = trunkline(context, ['publish', '4001', '--json', '--dispatcher', daemon.address], { input: late.out });
+  assert.equal(await copy.exited, 0, copy.err);
 });
 
 test('consume --count hands back the further messages without using up a delivery attempt', async (context) => {
