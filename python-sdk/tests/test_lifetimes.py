@@ -1,6 +1,7 @@
 """When subscriptions and consumers end, and which event loop may use them."""
 
 import asyncio
+import contextlib
 import functools
 
 import pytest
@@ -86,9 +87,9 @@ async def test_a_later_read_subscribes_again_and_reports_the_loss(address, n, ca
 
 
 @pytest.mark.parametrize("group", [{"group": "g"}, {"group": None, "start": "earliest"}])
-@pytest.mark.parametrize("acks_between", [False, True])
+@pytest.mark.parametrize("waits_between", [False, True])
 @in_loop
-async def test_a_consumer_continues_after_its_loop(address, n, group, acks_between, monkeypatch):
+async def test_a_consumer_continues_after_its_loop(address, n, group, waits_between, monkeypatch):
     monkeypatch.setattr("trunkline._requests.LOOP_GRACE", 0)
     async with trunkline.connect(address) as client:
         # Another group keeps the messages in the queue.
@@ -100,11 +101,12 @@ async def test_a_consumer_continues_after_its_loop(address, n, group, acks_betwe
             async for message in consumer:
                 taken.append(message)
                 break
-            await (message.ack() if acks_between else client.queues.list())
+            await message.ack()
+            if waits_between:
+                await client.queues.list()
         taken.append(await consumer.receive())
         assert [each.json() for each in taken] == [0, 1, 2, 3]
-        for message in taken[3 if acks_between else 0 :]:
-            await message.ack()
+        await taken[3].ack()
 
 
 @in_loop
@@ -158,15 +160,74 @@ async def test_single_reads_do_not_unsubscribe(address, n):
 @in_loop
 async def test_leaving_the_loop_of_a_consumer_returns_its_other_messages(address, n):
     async with trunkline.connect(address) as client:
-        await client.publish_many(QUEUE + n, range(3))
+        await client.publish_many(QUEUE + n, range(4))
+        taken = []
         async for message in client.consumer(QUEUE + n, group="g"):
-            first = message
-            break
+            taken.append(message)
+            if len(taken) == 2:
+                break
         async with client.consumer(QUEUE + n, group="g") as other:
-            assert [(await other.receive()).json() for _ in range(2)] == [1, 2]
-            await first.ack()
+            assert sorted([(await other.receive()).json() for _ in range(3)]) == [1, 2, 3]
+            assert [each.aborted.is_set() for each in taken] == [False, True]
+            with pytest.raises(TrunklineError, match=r"NOT_HELD: .* its loop was left"):
+                await taken[1].ack()
+            await taken[0].ack()
             (queue,) = [each for each in await client.queues.list() if each.code == QUEUE + n]
             assert len(queue.groups[0].members) == 1
+
+
+def fail_once(seen, message):
+    seen.append(message.deliveries)
+    if message.deliveries == 1:
+        raise ConnectionError
+
+
+@pytest.mark.parametrize("consumer", ["new", "kept", "block"])
+@in_loop
+async def test_a_restarted_loop_gets_the_job_on_which_it_failed(address, n, consumer):
+    async with trunkline.connect(address) as client, contextlib.AsyncExitStack() as stack:
+        await client.publish(QUEUE + n, "job")
+        seen, kept = [], None if consumer == "new" else client.consumer(QUEUE + n, group="g")
+        if consumer == "block":
+            await stack.enter_async_context(kept)
+        for _ in range(2):
+            with contextlib.suppress(ConnectionError):
+                async for message in kept or client.consumer(QUEUE + n, group="g"):
+                    fail_once(seen, message)
+                    await message.ack()
+                    break
+        assert seen == [1, 2]
+
+
+@pytest.mark.parametrize("consumer", ["new", "kept", "block"])
+@in_loop
+async def test_a_restarted_blocking_loop_gets_the_job_on_which_it_failed(address, n, consumer):
+    def work():
+        seen, kept = [], None if consumer == "new" else client.consumer(QUEUE + n, group="g")
+        with kept if consumer == "block" else contextlib.nullcontext():
+            for _ in range(2):
+                with contextlib.suppress(ConnectionError):
+                    for message in kept or client.consumer(QUEUE + n, group="g"):
+                        fail_once(seen, message)
+                        message.ack()
+                        break
+        return seen
+
+    with sync.connect(address) as client:
+        client.publish(QUEUE + n, "job")
+        assert await asyncio.to_thread(work) == [1, 2]
+
+
+@in_loop
+async def test_a_block_can_settle_a_message_after_its_loop(address, n):
+    async with trunkline.connect(address) as client, client.consumer(QUEUE + n, group="g") as jobs:
+        await client.publish_many(QUEUE + n, range(2))
+        for expected in range(2):
+            async for message in jobs:
+                assert message.json() == expected
+                break
+            await client.queues.list()
+            await message.ack()
 
 
 def test_a_blocking_loop_unsubscribes_unless_the_subscription_is_kept(address, n):

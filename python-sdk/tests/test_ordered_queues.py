@@ -51,7 +51,7 @@ async def test_a_key_waits_for_a_handler_that_has_timed_out(start_dispatcher, ac
 
 
 @in_loop
-async def test_a_loop_frees_a_key_by_reading_on_and_can_acknowledge_late(start_dispatcher):
+async def test_a_single_read_can_acknowledge_late(start_dispatcher):
     async with trunkline.connect(start_dispatcher(services=IMPATIENT).address) as client:
         await client.publish_many(1, [Publication(body, key="a") for body in ("a1", "a2")])
         async with client.consumer(1, group="g") as jobs:
@@ -60,3 +60,30 @@ async def test_a_loop_frees_a_key_by_reading_on_and_can_acknowledge_late(start_d
             await again.aborted.wait()
             await again.ack()
             assert (again.text(), again.deliveries, (await anext(jobs)).text()) == ("a1", 2, "a2")
+
+
+@pytest.mark.parametrize("read", ["fetch", "loop"])
+@in_loop
+async def test_the_timeout_frees_the_key_of_a_task_that_has_not_settled(start_dispatcher, read):
+    async with trunkline.connect(start_dispatcher(services=IMPATIENT).address) as client:
+        await client.publish(1, "a1", key="a")
+        async with client.consumer(1, group="g", concurrency=10) as jobs:
+            loop = aiter(jobs)
+            for attempt in (1, 2):
+                [message] = await jobs.fetch(10) if read == "fetch" else [await anext(loop)]
+                assert (message.text(), message.deliveries) == ("a1", attempt)
+
+
+@in_loop
+async def test_a_key_waits_for_the_body_of_a_loop_that_has_timed_out(start_dispatcher):
+    async with trunkline.connect(start_dispatcher(services=IMPATIENT).address) as client:
+        await client.publish(1, "a1", key="a")
+        async with client.consumer(1, group="g") as jobs:
+            async for message in jobs:
+                await message.aborted.wait()
+                other = client.consumer(1, group="g")
+                await client.publish(1, "b1", key="b")
+                first = await other.receive()
+                await first.ack()
+                break
+            assert (first.text(), (await other.receive()).text()) == ("b1", "a1")

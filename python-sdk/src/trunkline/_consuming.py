@@ -13,6 +13,7 @@ from ._content import REDELIVERED
 from ._deliveries import Deliveries, Delivery, extend_settlement, nack_settlement
 from ._errors import TrunklineError, check_function, check_timeout, is_async, log
 from ._failures import is_cancellation, is_interrupt
+from ._iteration import Iteration
 from ._messages import Message
 from ._owner import running_loop
 from ._requests import Loop
@@ -150,11 +151,13 @@ async def run_handlers(source: Deliveries, handle: Callable[[Delivery], object],
 class Consumer:
     """Reads a queue with `run` or with `async for`. Leaving `async with` returns the unsettled messages to the group.
 
-    A loop must call `ack` or `nack` on each message.
+    A loop must call `ack` or `nack` on each message. Leaving the loop rejects its current message if that is unsettled.
+    Inside `async with`, the message can be settled until the next loop starts.
     """
 
     def __init__(self, source: Deliveries) -> None:
         self._source = self._first = source
+        self._in_block = False
         # A named group keeps the messages while it has no consumer.
         if source.is_private:
             source.handle = weakref.ref(self)
@@ -207,10 +210,11 @@ class Consumer:
         return [QueueMessage(source, each) for each in await source.fetch(count, deadline_of(timeout))]
 
     def __aiter__(self) -> AsyncIterator[QueueMessage]:
-        return _ConsumerLoop(self._reading())
+        return _ConsumerLoop(self._reading(), in_block=self._in_block)
 
     async def __anext__(self) -> QueueMessage:
-        return await _next_message(self._reading())
+        source = self._reading()
+        return _message_of(source, await source.take())
 
     async def close(self) -> None:
         """Sends the pending acknowledgements, and returns all other messages to the group."""
@@ -218,15 +222,15 @@ class Consumer:
         self._source.close_from_application()
 
     async def __aenter__(self) -> Self:
-        self._reading().is_scoped = True
+        self._reading().is_scoped = self._in_block = True
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
 
-async def _next_message(source: Deliveries) -> QueueMessage:
-    if (delivery := await source.take()) is None:
+def _message_of(source: Deliveries, delivery: Delivery | None) -> QueueMessage:
+    if delivery is None:
         raise StopAsyncIteration
     return QueueMessage(source, delivery)
 
@@ -234,8 +238,16 @@ async def _next_message(source: Deliveries) -> QueueMessage:
 class _ConsumerLoop(Loop):
     _reader: Deliveries
 
+    def __init__(self, source: Deliveries, *, in_block: bool) -> None:
+        super().__init__(source)
+        self._iteration = Iteration(source, in_block=in_block)
+
+    def __del__(self) -> None:
+        self._iteration.leave()
+        super().__del__()
+
     async def __anext__(self) -> QueueMessage:
         try:
-            return await _next_message(self._reader)
+            return _message_of(self._reader, await self._iteration.next())
         finally:
             del self

@@ -67,6 +67,10 @@ class Delivery:
     published_ms: int
     is_settled: bool = False
     is_aborted: bool = False
+    # Whether a handler or the body of a loop is working on the message. The SDK cannot see the end of other work.
+    is_running: bool = False
+    # Whether the message was rejected because the application had left its loop.
+    was_left: bool = False
     # The line on which the dispatcher has recalled the message, and still accepts its acknowledgement.
     recalled_on: Settlements | None = None
     on_abort: Callable[[], object] | None = None
@@ -158,8 +162,8 @@ class Deliveries(Reader):
         self._held: dict[int, Delivery] = {}
         # Recalled deliveries whose key waits for the report that the application has finished with them.
         self._overrunning: set[Delivery] = set()
-        # The arrival index up to which a single reader has finished with its deliveries, because it has asked for more.
-        self._read_past = 0
+        # The deliveries at which the application has left a loop. It may still settle them until `reject_left`.
+        self.left: deque[Delivery] = deque()
         self._settlements: Settlements | None = None
         # The dispatcher reports the publish time before the first delivery.
         self._published_ms = 0
@@ -180,10 +184,6 @@ class Deliveries(Reader):
     async def take(self, deadline: float | None = None) -> Delivery | None:
         """Waits for the next delivery. Returns `None` once the consumer has been stopped or closed."""
         self.table.owner.check()
-        if self.concurrency == 1 and self._settlements is not None:
-            self._read_past = self._settlements.begun
-            while self._overrunning:
-                self._settlements.add(ENDED, self._overrunning.pop().message.sequence)
         if monotonic() > self.turn.ends_at:
             await self.turn.next()
         while self._follows_gap() or not self._waiting or self._settlements is None or self.is_stopping:
@@ -244,6 +244,7 @@ class Deliveries(Reader):
 
     def _begin(self, settlements: Settlements) -> Delivery:
         delivery = self._waiting.popleft()
+        delivery.is_running = self.has_handler
         self.table.flow.release(self.backlog, delivery.size)
         self._held[delivery.message.sequence] = delivery
         if len(self._held) > MAX_WINDOW:
@@ -323,9 +324,6 @@ class Deliveries(Reader):
             self._settle(delivery, settlement, waiter)
             await waiter
         finally:
-            # Without a handler, a settlement is how the application finishes with a message.
-            if delivery.is_settled and not self.has_handler:
-                self._report_end(delivery)
             self._unconfirmed -= 1
             self._close_if_left()
 
@@ -336,15 +334,30 @@ class Deliveries(Reader):
                 self._settle(delivery, ACK if error is None else _failure_settlement(error), None)
             except TrunklineError as failure:
                 log.warning("queue %d: %s", self.code, failure.message)
-        self._report_end(delivery)
+        self.report_end(delivery)
 
-    def _report_end(self, delivery: Delivery) -> None:
+    def reject_left(self) -> None:
+        """Rejects the unsettled deliveries at which the application has left a loop."""
+        while self.left:
+            delivery = self.left.popleft()
+            if self._held.get(delivery.message.sequence) is delivery:
+                self._settle(delivery, nack_settlement(None, "the loop exited"), None)
+                delivery.was_left = True
+                delivery.abort()
+        self._close_if_left()
+
+    def report_end(self, delivery: Delivery) -> None:
+        """Records that a handler or the body of a loop has ended, which frees the key of a recalled message."""
+        delivery.is_running = False
         if delivery in self._overrunning and self._settlements is not None:
             self._overrunning.remove(delivery)
             self._settlements.add(ENDED, delivery.message.sequence)
 
     def _settle(self, delivery: Delivery, settlement: Settlement, waiter: asyncio.Future[None] | None) -> None:
         sequence = delivery.message.sequence
+        if delivery.was_left:
+            text = f"message {sequence} was rejected because its loop was left"
+            raise TrunklineError("NOT_HELD", f"{text}: settle it in the loop, or read it with receive or fetch")
         if delivery.is_settled:
             raise TrunklineError("NOT_HELD", f"message {sequence} has already been settled")
         delivery.is_settled = settlement.type != Type.EXTEND
@@ -380,7 +393,6 @@ class Deliveries(Reader):
             delivery.abort()
         self._held.clear()
         self._overrunning.clear()
-        self._read_past = 0
         # The dispatcher repeats these gaps in the next session.
         self._gaps.clear()
         self._owes_idle_report = False
@@ -485,11 +497,11 @@ class Deliveries(Reader):
         for delivery in taken:
             self._take_back(delivery.message.sequence)
         if awaits_end:
-            self._await_ends(ranges, [each for each in taken if each.index > self._read_past])
+            self._await_ends(ranges, [each for each in taken if each.is_running])
         self._owes_idle_report |= bool(ranges)
 
     def _await_ends(self, ranges: list[tuple[int, int]], running: list[Delivery]) -> None:
-        """Frees the keys of the recalled messages on which the application is not working."""
+        """Frees the keys of the recalled messages on which no handler or loop is working."""
         self._overrunning.update(running)
         busy = {each.message.sequence for each in running}
         for first, last in ranges:

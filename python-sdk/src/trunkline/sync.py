@@ -6,7 +6,7 @@ import inspect
 import os
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _client, _gevent
@@ -15,6 +15,7 @@ from ._connection import ConnectionState, ConnectOptions
 from ._consuming import DeliveredMessage, check_handler, check_result, log_failure, run_handlers
 from ._deliveries import ConsumeOptions, Deliveries, Delivery, extend_settlement, nack_settlement
 from ._errors import TrunklineError, check_timeout, is_async
+from ._iteration import Iteration
 from ._loop_thread import LoopStoppedError, LoopThread
 from ._messages import Event, Message
 from ._publishing import DEFAULT_TIMEOUT, PublishOptions, check_messages
@@ -206,12 +207,14 @@ class QueueMessage(DeliveredMessage):
 class Consumer:
     """Reads a queue with `run` or with `for`. Leaving `with` returns the unsettled messages to the group.
 
-    A loop must call `ack` or `nack` on each message.
+    A loop must call `ack` or `nack` on each message. Leaving the loop rejects its current message if that is unsettled.
+    Inside `with`, the message can be settled until the next loop starts.
     """
 
     def __init__(self, loop: LoopThread, source: Deliveries) -> None:
         self._loop = loop
         self._source = source
+        self._in_block = False
 
     @property
     def code(self) -> int:
@@ -239,7 +242,7 @@ class Consumer:
                     loop.wait(lambda: run_handlers(source, handle, in_loop=False))
                 return
             source.has_handler = True
-            while (delivery := self._take()) is not None:
+            while (delivery := self._take(source.take)) is not None:
                 try:
                     handle(delivery)
                 except (KeyboardInterrupt, SystemExit):
@@ -260,9 +263,9 @@ class Consumer:
         """
         self._loop.post(self._source.stop)
 
-    def _take(self) -> Delivery | None:
+    def _take(self, read: Callable[[], Awaitable[Delivery | None]]) -> Delivery | None:
         try:
-            return self._loop.read(self._source.take)
+            return self._loop.read(read)
         except LoopStoppedError:
             return None
 
@@ -277,12 +280,15 @@ class Consumer:
         batch = self._loop.read(lambda: self._source.fetch(count, deadline))
         return [QueueMessage(self._loop, self._source, each) for each in batch]
 
-    def __iter__(self) -> Self:
+    def __iter__(self) -> Iterator[QueueMessage]:
         _end_with(self, self._loop, self._source)
-        return self
+        return _ConsumerLoop(self)
 
     def __next__(self) -> QueueMessage:
-        if (delivery := self._take()) is None:
+        return self._next(self._source.take)
+
+    def _next(self, read: Callable[[], Awaitable[Delivery | None]]) -> QueueMessage:
+        if (delivery := self._take(read)) is None:
             raise StopIteration
         return QueueMessage(self._loop, self._source, delivery)
 
@@ -291,10 +297,28 @@ class Consumer:
         _close(self._loop, self._source.close)
 
     def __enter__(self) -> Self:
+        self._in_block = True
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+class _ConsumerLoop:
+    """The iterator of one `for`. Python has no hook for `break` or an exception, but releases the iterator at once."""
+
+    def __init__(self, consumer: Consumer) -> None:
+        self._consumer = consumer
+        self._iteration = Iteration(consumer._source, in_block=consumer._in_block)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> QueueMessage:
+        return self._consumer._next(self._iteration.next)
+
+    def __del__(self) -> None:
+        self._iteration.leave()
 
 
 _ASYNC_HANDLER = "the blocking API needs a plain function as the handler: use trunkline.connect for an async function"

@@ -158,6 +158,33 @@ test('an ordered queue retries a job without a key, and a forgotten manual one, 
   assert.equal(names(), '1 a1 1 a1');
 });
 
+for (const ack of ['auto', 'manual'] as const) {
+  for (const exit of ['break', 'throw']) {
+    test(`leaving a loop by ${exit} rejects its job, with ${ack} acknowledgements`, async () => {
+      const { system, publish, work, runs, names } = await start({ order: 'key', retry: 'immediate' });
+      await publish('a1 a2');
+      const loop = async () => {
+        for await (const _ of system.client().consume(QUEUE, { group: 'g', ack })) {
+          if (exit === 'throw') throw new Error('failed');
+          break;
+        }
+      };
+      await settled(system, exit === 'throw' ? assert.rejects(loop(), /failed/) : loop());
+      await work();
+      assert.deepEqual([names(), runs[0]!.job.deliveries], ['a1', 2]);
+    });
+  }
+}
+
+test('the timeout frees the key of a job that a loop has passed without acknowledging it', async () => {
+  const { system, publish, work, names, end } = await start(ORDERED);
+  await work({ concurrency: 10, ack: 'manual' }, true);
+  await publish('a1 a2');
+  await end(0);
+  await system.advance(1200);
+  assert.equal(names(), 'a1 a1');
+});
+
 test('a timeout frees the key of a consumer that does not report the end of its handlers', async () => {
   const { system, publish, work, names } = await start(ORDERED);
   const ignore = () => {};
