@@ -48,6 +48,47 @@ test('the jobs behind a stuck one stay with the only worker, and move to another
   assert.deepEqual([other.bodies, queue.counters.deadLettered], ['c d e', 2]);
 });
 
+test('an acknowledgement after the timeout finishes the job', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const { queues } = world.queues;
+  const options = { ...queueDefaults, ackTimeout: 1000 };
+  queues.configure([{ code: 500, name: 'jobs', options, amqp: { vhost: '/', name: 'jobs' } }]);
+  const queue = queues.find(500)!;
+  const one = world.connect();
+  await one.fill('jobs', 'a');
+  const worker = await one.consume('jobs');
+  const [slow] = worker.take();
+  worker.ready = false;
+  await world.advance(1500);
+  assert.deepEqual([queue.groupSet.named.get('amqp')!.inFlightCount, queue.depth], [0, 1]);
+  ack(slow!);
+  await world.settle();
+  assert.deepEqual([await one.drain('jobs'), queue.depth], ['', 0]);
+});
+
+test('for an SDK consumer, a queue that a client has declared retries at once, unlike a configured one', async () => {
+  const world = await MemoryAmqpBroker.start();
+  const { queues } = world.queues;
+  const amqp = { vhost: '/', name: 'configured' };
+  queues.configure([{ code: 500, name: 'configured', options: queueDefaults, amqp }]);
+  const one = world.connect();
+  await one.queue('declared');
+  const attempts = async (name: string, code: number) => {
+    let count = 0;
+    const deliver = () => void count++;
+    const port: MemberPort = { room: 9, maxMessage: 2 ** 30, deliver, recall() {}, lost() {}, ended() {} };
+    const member = queues.find(code)!.groupSet.join('amqp', '', 'earliest', port, { window: 1, backoff: true });
+    member.start();
+    await one.fill(name, 'a');
+    for (let attempt = 0; attempt < 5; attempt++) {
+      member.nack([{ first: 1, last: 1 }], member.retryDelay, 'failed');
+      await world.settle();
+    }
+    return count;
+  };
+  assert.deepEqual([await attempts('declared', 900_000), await attempts('configured', 500)], [6, 1]);
+});
+
 test('a draining connection gets only replies, and its unacknowledged jobs have not failed', async () => {
   const { world, one, queue } = await start();
   await one.queue('replies', { exclusive: true });
