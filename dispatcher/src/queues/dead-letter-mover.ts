@@ -55,7 +55,9 @@ export class DeadLetterMover {
         if (idOrigin !== undefined) target.idOrigins.add(copy, idOrigin);
         confirm.stored(number, stored, copy);
       },
-      refused: (_number, _count, refusal) => this.refused(code, refusal, confirm),
+      // A queue also closes when it moves to another node. If it was deleted, the next attempt reports that.
+      refused: (_number, _count, refusal) =>
+        target.closed ? confirm.refused(0, 1, refusal) : this.refused(code, refusal, confirm),
     });
   }
 
