@@ -24,6 +24,8 @@ export interface ReaderRules {
   readonly isShared?: boolean;
   /** Whether the reader must get its series from the start, or else a gap. */
   readonly startsAtFirst?: boolean;
+  /** Whether a message that was in flight at a disconnect comes after later ones, as in a queue. */
+  readonly redelivers?: boolean;
   /** Whether the numbers continue across the runs of handlers, so that a ring can hold a hole. */
   readonly spansRuns?: boolean;
   /** The interval of a series whose reader reloads at a gap, so that the gap must follow the last message of its hole. */

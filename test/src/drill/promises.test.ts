@@ -142,6 +142,12 @@ test('a late group needs a gap for the messages before its first', () => {
   assert.equal(kinds(review, opened, [1, 'gap'], message(1, 2)), 'dropped');
 });
 
+test('a hole in a queue needs a gap, unless redeliveries fill it', () => {
+  const hole: Step[] = [[0, 'opened', { redelivers: true }], message(1, 1), message(2, 4), message(3, 2)];
+  assert.equal(kinds(review, ...hole), 'skipped');
+  assert.equal(kinds(review, ...hole, message(4, 3)), '');
+});
+
 test('a failed job is not lost if it is among the dead letters', () => {
   assert.equal(kinds(review, confirmed), 'lost');
   assert.equal(kinds(review, confirmed, [2, 'kept']), '');

@@ -79,6 +79,8 @@ export function lost(ledger: Ledger): Violation[] {
 function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
   if (reader.skips) return;
   const newest = new Map<string, number>();
+  const all = new Set(reader.redelivers ? ledger.history(reader).map((entry) => 'n' in entry && entry.n) : []);
+  const isFilled = (from: number, to: number): boolean => from === to || (all.has(from) && isFilled(from + 1, to));
   // Other readers may join anywhere.
   let isExcused = !reader.startsAtFirst;
   let [gapAt, statusAt] = [-Infinity, -Infinity];
@@ -96,7 +98,7 @@ function* skipped(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation
     const isReplayed = reader.spansRuns && entry.time <= gapAt;
     // A value resumes with the newest one. The status of that interruption can overtake a slow reader's backlog.
     const isResumed = reader.isValue && statusAt >= (previous?.time ?? 0);
-    if (entry.n !== before + 1 && !isExcused && !isReplayed && !isResumed) {
+    if (!isFilled(before + 1, entry.n) && !isExcused && !isReplayed && !isResumed) {
       yield violation('skipped', entry, `received ${entry.n} after ${before} without a gap`);
     } else if (before > 0 && entry.n !== before + 1 && gapAt < entry.time - (reader.tickMs ?? Infinity)) {
       yield violation('skipped', entry, `received ${entry.n} after ${before}, and its last gap before ${entry.n - 1}`);
@@ -130,7 +132,7 @@ function dropped(ledger: Ledger): Violation[] {
 
 /** A reader that cannot resume after its last message gets a gap and a snapshot. Otherwise, its numbers rise. */
 function* reordered(ledger: Ledger, reader: EntryOf<'opened'>): Iterable<Violation> {
-  if (reader.isShared) return;
+  if (reader.isShared || reader.redelivers) return;
   const positions = new Map<string, number>();
   // "Posts are not deduplicated" (push.md), so each failed attempt can add one copy, also to a snapshot.
   const unconfirmed: number[] = [];

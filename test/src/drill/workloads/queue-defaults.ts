@@ -16,7 +16,7 @@ const newest = () => Math.floor(Date.now() / TICK_MS);
 
 /** Reads the numbered messages of a queue as a group of its own. A redelivery can repeat them. */
 function read({ client, name, signal }: User, workload: string, code: number, group: string, rules: ReaderRules) {
-  const view = reader(`queues/defaults-${workload}`, name, { isShared: true, ...rules }, signal);
+  const view = reader(`queues/defaults-${workload}`, name, { redelivers: true, ...rules }, signal);
   view.status('live');
   client.consume(code, { group }, (message) => void view.received(message.json() as Stamp)).on('gap', view.gap);
 }
