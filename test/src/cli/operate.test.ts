@@ -56,7 +56,7 @@ test('an error for an invalid admin input quotes the value that was received', a
   const client = await connect(daemon.address);
   context.after(() => client.close());
   const ask = (params: object) => client.request(0, { params });
-  await assert.rejects(ask({ do: 'peek', code: '4001' }), /code must be an integer from 1 to 4294967295, not "4001"/);
+  await assert.rejects(ask({ do: 'peek', code: '4001' }), /code must be an integer from 1 to 14294967295, not "4001"/);
   await assert.rejects(ask({ do: 'peek' }), /code must be an integer .*, but is missing/);
   await assert.rejects(ask({ show: 'topics' }), /"show": VIEW}, one of status, .*"do": ACTION}, one of kick, /);
 });

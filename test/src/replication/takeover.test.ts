@@ -6,6 +6,7 @@ import type { Provider } from '@trunkline/publisher';
 import type { QueueMessage } from '@trunkline/subscriber';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { LIMIT } from '../support/process-cluster.js';
+import { QUICK_RETRY } from '../support/quick-retry.js';
 import { requires } from '../support/requirements.js';
 import { bodies, type CopyRow, numbers, queue, ReplicatedCluster } from './replicated-cluster.js';
 
@@ -35,7 +36,7 @@ function publishContinuously(publisher: Provider, code: number) {
 test('replicated queues move to another node', requires('nats-server'), async (t) => {
   const services = [
     { code: 1, record: { queue: 50, params: [{}] } },
-    queue(41),
+    queue(41, { retry: QUICK_RETRY }),
     queue(42, { maxDeliveries: 1, deadLetter: 43 }),
     queue(43),
     ...numbers(8, 44).map((code) => queue(code)),

@@ -37,6 +37,11 @@ declare const useTable: typeof import('trunkline/react').useTable;
 declare const useValue: typeof import('trunkline/react').useValue;
 `;
 
+/** The excerpts in which a name has another type. */
+const ASSUMED_IN: Readonly<Record<string, string>> = {
+  'docs/tutorial.md:130': "declare const client: import('trunkline/contract/subscriber').ContractClient;",
+};
+
 /** Compiler errors by sample, which is a file or a block's `PAGE:LINE`. Each maps a position and a code to the message. */
 export type Errors = Map<string, Map<string, string>>;
 
@@ -53,7 +58,7 @@ function writeSamples(project: string, released: string): Map<string, string> {
     const isNamed = !own.endsWith('/undefined') && !names.has(own);
     const path = isNamed ? own : `${page}/${names.size}.${EXTENSIONS[language]}`;
     mkdirSync(dirname(join(project, path)), { recursive: true });
-    writeFileSync(join(project, path), code);
+    writeFileSync(join(project, path), `${code}\n${ASSUMED_IN[name] ?? ''}`);
     names.set(path, name);
   }
   return names;
