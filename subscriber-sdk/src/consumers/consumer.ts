@@ -19,7 +19,7 @@ import type { ConsumeFields } from '../options.js';
 import type { AcceptedEvent, GapEvent, ReadingEvents } from '../subscriptions/subscription.js';
 import type { WindowShare } from '../window-share.js';
 import { PermanentError } from './permanent-error.js';
-import { MAX_REASON, type NackOptions, notHeld, QueueMessage } from './queue-message.js';
+import { MAX_REASON, type NackOptions, notHeld, QueueMessage, RUNNING } from './queue-message.js';
 import { ResumePosition } from './resume-position.js';
 import { type ConsumerProgress, Settlements } from './settlements.js';
 import { TimeSlice } from './time-slice.js';
@@ -378,7 +378,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     this.begin(message);
     this.running++;
-    message.isRunning = true;
+    message[RUNNING] = true;
     pending.then(
       () => {
         if (auto) this.settleFor(message, undefined);
@@ -399,7 +399,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   private reportEnd(message: QueueMessage): void {
-    message.isRunning = false;
+    message[RUNNING] = false;
     if (this.overrunning.size > 0 && this.overrunning.delete(message)) this.settlements.reportEnd(message.sequence);
   }
 
@@ -445,7 +445,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
         const readable = message.meta !== undefined;
         this.begin(message);
         if (readable) this.iterated = message;
-        message.isRunning = readable;
+        message[RUNNING] = readable;
         return readable;
       } catch (error) {
         this.handlerFailed(message, error);
@@ -524,7 +524,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
       return false;
     });
     const taken = [...this.unsettled].filter(isRecalled);
-    const running = awaitsEnd ? taken.filter(({ isRunning }) => isRunning) : [];
+    const running = awaitsEnd ? taken.filter((message) => message[RUNNING]) : [];
     for (const message of running) this.overrunning.add(message);
     // A listener of an earlier signal may have settled the message or closed the consumer.
     for (const message of taken) if (this.unsettled.has(message)) this.takeBack(message);

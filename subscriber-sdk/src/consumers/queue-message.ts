@@ -27,6 +27,8 @@ export interface ExtendOptions {
 
 /** Symbol key for a message's reference to its consumer. A symbol hides the reference from copies, JSON and logs. */
 const CONSUMER = Symbol('consumer');
+/** @internal */
+export const RUNNING = Symbol('running');
 
 /** A message delivered from a queue. Unless acknowledged, the message is redelivered to the consumer group. */
 export class QueueMessage extends DataMessage {
@@ -34,7 +36,7 @@ export class QueueMessage extends DataMessage {
   settled = false;
 
   /** @internal Whether an asynchronous handler or the body of a loop is working on the message. */
-  isRunning = false;
+  [RUNNING] = false;
 
   /** Time at which the queue stored the message, in milliseconds since the Unix epoch by the dispatcher's clock. */
   readonly publishedAt: number;
