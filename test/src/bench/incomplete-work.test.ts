@@ -28,13 +28,13 @@ for (const name of ['bad-delayed', 'bad-wait-queue']) {
       await runCleanly(async () => {
         const workload = workloads.find(({ name }) => name === '${name}');
         const setup = await openWorkload(workload, trunkline);
-        await setup.measure({ ...workload.loads.smoke, count: 5, delayMs: 3_600_000, ttlMs: 3_600_000, limitMs: 100 });
+        await setup.measure({ ...workload.loads.smoke, count: 5, delayMs: 3_600_000, ttlMs: 3_600_000, limitMs: 1000 });
         return 0;
       });`;
     const file = join(temporaryFolder(t), 'incomplete.mjs');
     writeFileSync(file, script);
     const run = runScript(t, [file], { limit: 120_000 });
     assert.equal(await run.exited, 1, run.err);
-    assert.match(run.err, /not finished after 0\.1 s: .*0 of 5 deliveries/);
+    assert.match(run.err, /not finished after 1 s: .*0 of 5 deliveries/);
   });
 }
