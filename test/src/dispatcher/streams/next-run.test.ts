@@ -397,6 +397,24 @@ test('an edge does not take a run that waits at its first upstream dispatcher fo
   assert.deepEqual(await Promise.all(answers), ['run 1', 'run 1']);
 });
 
+test('a deadline that is missed at the standby of an edge does not block later calls', async () => {
+  const OTHER = 'tcp://127.0.0.1:7420';
+  const service = { deadline: '15s', cache: '2s' };
+  const { system, provide, advance } = await standalone(service);
+  const runs = await provide(silent);
+  await system.start(OTHER, [{ code: CODE, ...service }]);
+  await system.start(EDGE, [{ code: CODE, ...service, providers: [relayTo(OTHER), relayTo(CENTRE)] }]);
+  const caller = new Client(system.dial(EDGE));
+  const first = call(caller);
+  await advance(20_000);
+  const second = call(caller);
+  await advance(3000);
+  assert.equal(runs.length, 2);
+  runs[1]!.respond('second', { final: true });
+  await advance(100);
+  assert.deepEqual([await first, await second], ['TIMEOUT', 'second']);
+});
+
 test('after an invalidation at the central dispatcher, no caller at an edge joins the earlier run', async () => {
   const topology = await standalone({ ...CALLS, cache: '1m' });
   const { system, provide, nearClient, advance } = topology;
