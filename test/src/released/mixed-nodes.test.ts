@@ -3,23 +3,28 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
 import { MixedCluster } from './mixed-cluster.js';
+import { logFormats } from './upgraded-cluster.js';
 import { buildRelease, current } from './versions.js';
 
 const needs = requires('git', 'git-history', 'nats-server');
 // The tests are skipped if the release cannot be built.
 const released = needs.skip ? current : await buildRelease('1.5.0');
 
-test('an old node does not join a new one, and takes over once that has stopped', needs, async (t) => {
-  const cluster = await MixedCluster.create(t, released);
-  await cluster.start('new');
-  await cluster.untilHome('new');
-  await cluster.start('old');
-  await cluster.assertOldIsKeptOut();
-  assert.equal(cluster.system.node('old').logs('ignoring an invalid lease')[0]?.node, 'requires-trunkline-2.new');
-  assert.equal(await cluster.publish('new'), 1);
-  await cluster.system.stop('new');
-  assert.equal(await cluster.publish('old'), 2);
-});
+test(
+  'an old node does not join a new one, and takes over all but the queues once that has stopped',
+  needs,
+  async (t) => {
+    const cluster = await MixedCluster.create(t, released);
+    await cluster.start('new');
+    await cluster.untilHome('new');
+    await cluster.start('old');
+    await cluster.assertOldIsKeptOut();
+    assert.equal(cluster.system.node('old').logs('ignoring an invalid lease')[0]?.node, 'requires-trunkline-2.new');
+    assert.equal(await cluster.publish('new'), 1);
+    await cluster.system.stop('new');
+    await cluster.assertOldServesNoQueue();
+  },
+);
 
 test('a new node waits while an old one holds a lease, and joins once that has stopped', needs, async (t) => {
   const cluster = await MixedCluster.create(t, released);
@@ -32,4 +37,5 @@ test('a new node waits while an old one holds a lease, and joins once that has s
   assert.deepEqual(repeats, []);
   await cluster.system.stop('old');
   assert.equal(await cluster.publish('new'), 2);
+  assert.deepEqual(await logFormats(cluster.system), [1, 2]);
 });

@@ -51,6 +51,21 @@ export async function countLeases({ nats }: ReplicatedCluster, node: string): Pr
   return state.subjects?.[key] ?? 0;
 }
 
+/** Returns the formats of the entries in the replication log, each once. */
+export async function logFormats({ nats }: ReplicatedCluster): Promise<number[]> {
+  const client = await connect({ servers: nats.url });
+  try {
+    const { streams } = await jetstreamManager(client);
+    const { state } = await streams.info('trunkline_test_log');
+    const formats = new Set<number>();
+    for (let seq = state.first_seq; seq <= state.last_seq; seq++)
+      formats.add((await streams.getMessage('trunkline_test_log', { seq }))!.data[0]!);
+    return [...formats];
+  } finally {
+    await client.close();
+  }
+}
+
 interface Upgrade {
   readonly signal: 'SIGTERM' | 'SIGKILL';
   readonly rollsBack: boolean;
