@@ -25,7 +25,7 @@ for (const { name, requirement, host } of NATS_RELEASES) {
       cluster.system.node('new').dispatcher.signal('SIGKILL');
       await cluster.assertOldIsKeptOut();
       await releaseBucket(cluster.system);
-      assert.equal(await cluster.publish('old'), 2);
+      await cluster.assertOldServesNoQueue();
     },
   );
 
@@ -94,6 +94,9 @@ for (const { name, requirement, host } of NATS_RELEASES) {
     await cluster.untilHome('new');
     await cluster.start('old');
     await releaseBucket(cluster.system);
-    await cluster.assertNewWaits();
+    // The old node cannot displace the home with a claim, so the home must give up the queues by itself.
+    await cluster.untilState('new', 'joining standby');
+    await cluster.assertNewIsKeptOut();
+    await cluster.assertOldServesNoQueue();
   });
 }

@@ -134,9 +134,13 @@ export class MovingHome implements TimerOwner {
       if (holder !== undefined && holder.claim > this.claim)
         this.abandon(`node ${holder.node} has taken over the queues`);
       else if (membership.displaced) this.abandon('another dispatcher has taken the name of this node');
-      // Free the clients of a node that is cut off, so that they can reach the new home through another node.
-      else if (now - (this.aloneSince ?? now) > cluster.lease && this.replica?.status.error !== '')
-        this.abandon('this node can reach neither the lease store nor the log');
+      else if (now - (this.aloneSince ?? now) > cluster.lease) {
+        // A node of an earlier major version cannot read the log, so no claim of it would displace this home.
+        if (cluster.members.obstacle) this.abandon(cluster.members.obstacle);
+        // Free the clients of a node that is cut off, so that they can reach the new home through another node.
+        else if (this.replica?.status.error !== '')
+          this.abandon('this node can reach neither the lease store nor the log');
+      }
     } else {
       this.follow(currentHome(membership.nodes.others()));
       if (this.role === 'standby') this.review(now);
