@@ -51,7 +51,9 @@ export class DeadLetterMover {
       assigned: () => confirm.assigned?.(),
       stored: (number, stored, copy) => {
         this.refusals.delete(code);
-        const idOrigin = origin.queue.idOriginOf(sequence);
+        // Another group would process a repeated publish twice.
+        const isSoleCopy = group !== '' && origin.queue.groupSet.hasSoleReader;
+        const idOrigin = isSoleCopy ? origin.queue.idOriginOf(sequence) : undefined;
         if (idOrigin !== undefined) target.idOrigins.add(copy, idOrigin);
         confirm.stored(number, stored, copy);
       },

@@ -35,6 +35,13 @@ export class QueueGroups {
     return this.unnamedGroups ?? NO_GROUPS;
   }
 
+  /** Whether there is one named group, no consumer without a group, and no `retain` for groups that start later. */
+  get hasSoleReader(): boolean {
+    if (this.named.size !== 1 || this.queue.options.retain !== 0) return false;
+    for (const group of this.all()) if (!group.isNamed) return false;
+    return true;
+  }
+
   /** The modifiable set of private groups, which is created on first use. */
   get unnamed(): Set<Group> {
     this.unnamedGroups ??= new Set();

@@ -1,5 +1,6 @@
 // A dead letter or a redriven job is a copy whose ID stays in the window of the queue that it was published to. The
-// link from the copy to that publish lets an operator's removal of the copy free the ID.
+// link from the copy to that publish lets an operator's removal of the copy free the ID. That requires the queue to have
+// a sole reader, both when the job fails and when the copy is removed.
 
 import { Timer } from '@trunkline/proto/internal';
 import type { Queue } from '../queue.js';
@@ -49,7 +50,8 @@ export class IdOrigins {
     for (let sequence = first; sequence <= last && this.origins.size > 0; sequence++) {
       const origin = this.origins.get(sequence);
       if (origin === undefined) continue;
-      origin.queue.messageIds.release({ first: origin.sequence, last: origin.sequence });
+      if (origin.queue.groupSet.hasSoleReader)
+        origin.queue.messageIds.release({ first: origin.sequence, last: origin.sequence });
       this.forget(sequence, origin);
     }
   }
