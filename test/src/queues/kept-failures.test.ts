@@ -282,6 +282,27 @@ for (const dead of [KEPT, DEAD]) {
     assert.deepEqual([await publish('c'), await publish('d'), await publish('a')], [8, 9, 6]);
   });
 
+  test(`removing a job from dead letter queue ${dead} keeps its ID if another group has processed it`, async () => {
+    const own = dead === DEAD ? { deadLetter: DEAD } : {};
+    const { client, done, publish, work, runs } = await start(own, { code: DEAD, kind: 'queue' });
+    await work(() => {}, 'send');
+    await work(gone, 'audit');
+    const publishAll = async () => {
+      for (const id of 'abc') await publish([id], { id });
+    };
+    await publishAll();
+    assert.equal(await done(client.queues.remove(dead, 1)), true);
+    await done(client.queues.purge(dead));
+    await publishAll();
+    assert.equal(runs.join(''), 'aabbcc');
+  });
+
+  test(`removing a job from dead letter queue ${dead} keeps its ID if a later group can read it`, async () => {
+    const { client, done, publish } = await startFailing({ retain: '1h' });
+    await done(client.queues.purge(dead));
+    assert.equal(await publish('a'), 1);
+  });
+
   test(`removing an old job from dead letter queue ${dead} does not free a later use of its ID`, async () => {
     const { system, client, done, publish } = await startFailing({ deduplication: { window: '10s' } });
     await system.advance(11_000);
@@ -297,3 +318,11 @@ for (const dead of [KEPT, DEAD]) {
     );
   });
 }
+
+test('the listed name of an automatic dead letter queue resolves to its code', async () => {
+  const { client, done, publish, work } = await start();
+  await work(gone);
+  await publish(['job']);
+  const answer = await done(client.request(0, { params: { show: 'codes', name: 'jobs (dead letters)', queue: true } }));
+  assert.deepEqual(answer.json(), { items: [{ from: KEPT, to: KEPT, kind: 'queue' }] });
+});

@@ -41,7 +41,7 @@ function stored({ queues }: AdminContext, { name }: Fields): Match[] {
   const matches: Match[] = [];
   for (const { declaration } of queues.allStored()) {
     const { code, by, amqp } = declaration;
-    if (declaration.name !== name || by === 'dispatcher') continue;
+    if (declaration.name !== name) continue;
     matches.push({ from: code, to: code, kind: 'queue', vhost: by === 'amqp' ? amqp?.vhost : undefined });
   }
   return matches;
