@@ -71,7 +71,7 @@ test('the places of scheduled jobs survive crashes, and a retry of one blocks it
   const first = await worker();
   await publish('a7', { delayMs: 30_000 });
   await publish('a4', { delayMs: 4000 });
-  await publish('a3', { delayMs: 3000 });
+  await publish('a3', { delayMs: 2500 });
   await publish('a1', { delayMs: 1000 });
   await system.advance(1500);
   await publish('a2');
@@ -123,4 +123,46 @@ test('a scheduled job keeps its due time when a reload adds or removes the order
   assert.equal(started(), 'a2');
   await system.advance(1000);
   assert.equal(started(), 'a1');
+});
+
+for (const crashesAt of ['at no time', 'before they are due', 'after they have joined']) {
+  test(`jobs that are scheduled for about one moment keep their order, with a crash ${crashesAt}`, async () => {
+    const { publish, worker, system, finish, crash } = await start();
+    let one = await worker();
+    const delays = [9500, 20_000, 9000, 9300, 8900, 19_500, 7500];
+    for (const [index, delayMs] of delays.entries()) await publish(`a${index + 1}`, { delayMs });
+    await system.advance(1000);
+    if (crashesAt !== 'before they are due') await system.advance(25_000);
+    if (crashesAt !== 'at no time') {
+      await crash(one);
+      one = await worker();
+    }
+    await system.advance(25_000);
+    assert.equal(await finish(one), 'a7 a1 a3 a4 a5 a2 a6');
+  });
+}
+
+test('a scheduled job waits for no other key, and many keys each keep their order', async () => {
+  const { publish, worker, system } = await start();
+  const { started } = await worker();
+  const names = (number: number) => [...'abcdefghijklmnopqrst'].map((key) => key + number).join(' ');
+  await publish(names(1), { delayMs: 10_000 });
+  await publish(`${names(2)} z1`, { delayMs: 9200 });
+  await system.advance(9400);
+  assert.equal(started(), 'z1');
+  await system.advance(1000);
+  assert.equal(started().split(' ').sort().join(' '), names(1));
+});
+
+test('a job that has waited keeps its place across a crash when its predecessor is gone', async () => {
+  const { publish, worker, system, admin, finish, crash } = await start();
+  const first = await worker();
+  await publish('a1', { delayMs: 5000 });
+  await publish('a2', { delayMs: 4200 });
+  await publish('a3', { delayMs: 3700 });
+  await settled(system, admin.queues.remove(QUEUE, 1));
+  await system.advance(6000);
+  assert.equal(first.started(), 'a3');
+  await crash(first);
+  assert.equal(await finish(await worker()), 'a3 a2');
 });

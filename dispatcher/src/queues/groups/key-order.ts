@@ -190,7 +190,8 @@ export class KeyOrder {
     group.changed(false);
     if (due === 0) group.states.hold(sequence, fresh);
     else {
-      this.schedule.add(sequence, due, fresh || due > group.queue.time());
+      const time = this.schedule.plan({ sequence, key: this.keyOf(bytes, at), due }, storedAt(bytes, at));
+      this.schedule.add(sequence, time, fresh || due > group.queue.time());
       group.positionReports?.pending(sequence);
     }
   }
@@ -212,9 +213,10 @@ export class KeyOrder {
     const due = joinTimeOf(bytes, at);
     const place = states.placeOf(sequence);
     this.listedUpTo = sequence;
-    if (place > sequence) schedule.addPlaced(place, { sequence, key, due });
+    const plan = () => schedule.plan({ sequence, key, due }, storedAt(bytes, at));
+    if (place > sequence) schedule.addPlaced(place, { sequence, key, due: plan() });
     else if (due === 0 || place > 0) this.addRead(key, sequence);
-    else if (this.isWaiting(sequence) && states.countOf(sequence) === 0) schedule.add(sequence, due);
+    else if (this.isWaiting(sequence) && states.countOf(sequence) === 0) schedule.add(sequence, plan());
     else {
       // It has started while the queue was unordered.
       states.setPlace(sequence, sequence);
@@ -396,6 +398,7 @@ export class KeyOrder {
       if (this.releasing > 0) this.group.changed();
     }
     if (this.group.states.scheduledCount > 0) this.group.arm();
+    else if (!this.isRelisting) this.schedule.forgetTimes();
     this.watchLimit();
   }
 

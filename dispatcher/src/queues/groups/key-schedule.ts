@@ -1,6 +1,7 @@
 // The scheduled messages of an ordered queue that have yet to join their keys, for one group.
 //
 // 1. A message that the group has read is SCHEDULED, and neither its key nor the limits of `KeyOrder` know it.
+//    Its due time here includes its wait for earlier messages of its key (`JoinTimes`), which is stored.
 // 2. It joins its key ahead of the first message that was stored at or after its due time. That message is its *place*.
 //    Messages with the same place join by due time, and then by sequence number.
 // 3. The place is stored before the message runs. The times alone would not do, because the queue's clock can continue
@@ -10,6 +11,7 @@
 import { Fifo } from '@trunkline/proto/internal';
 import { DueIndex } from './due-index.js';
 import type { Group } from './group.js';
+import { JoinTimes } from './join-times.js';
 import { State } from './message-page.js';
 
 /** Interval at which a group tries again to let a due message join, in ms. */
@@ -32,8 +34,26 @@ export class KeySchedule {
   /** The messages whose stored place the listing has yet to reach, by place. */
   private readonly placed = new Map<number, PlacedMessage[]>();
   private readonly places = new DueIndex(() => true);
+  private joinTimes: JoinTimes | undefined = undefined;
 
   constructor(private readonly group: Group) {}
+
+  /** Returns the time at which a message joins its key. Calls must be in sequence order. */
+  plan({ sequence, key, due }: PlacedMessage, stored: number): number {
+    const { states } = this.group;
+    this.joinTimes ??= new JoinTimes();
+    // After a restart, the messages for which it has waited may be gone.
+    const isDecided = states.placeOf(sequence) > 0 || states.waitOf(sequence) > 0;
+    if (!isDecided) states.setWait(sequence, this.joinTimes.waitOf(key, due));
+    const time = due + states.waitOf(sequence);
+    this.joinTimes.add(key, time, stored);
+    return time;
+  }
+
+  /** Frees the memory of `plan`. Called when no message has yet to join. */
+  forgetTimes(): void {
+    this.joinTimes = undefined;
+  }
 
   add(sequence: number, due: number, fresh?: boolean): void {
     const { states } = this.group;

@@ -39,10 +39,11 @@ const STATES = 8;
 
 const ALL_SETTLED = new Uint8Array(PAGE_MESSAGES).fill(State.SETTLED);
 
-/** Flags in the run-length encoding of message states. They indicate that a delivery count, due time or place follows. */
+/** Flags in the run-length encoding of message states. They indicate that a delivery count, due time, place or wait follows. */
 const HAS_COUNT = 16;
 const HAS_DUE = 32;
 const HAS_PLACE = 64;
+const HAS_WAIT = 128;
 
 /** Shared, because a page with many due times would grow a new buffer eight times in each commit. */
 const pageWriter = new RecordWriter();
@@ -60,14 +61,16 @@ export class MessagePage {
   private counts: Uint32Array | undefined = undefined;
   private dues: Float64Array | undefined = undefined;
   private places: Float64Array | undefined = undefined;
+  private waits: Uint16Array | undefined = undefined;
 
   constructor() {
     this.stateCounts[State.OPEN] = PAGE_MESSAGES;
   }
 
   get memoryBytes(): number {
-    const { states, counts, dues, places } = this;
-    return states.byteLength + (counts?.byteLength ?? 0) + (dues?.byteLength ?? 0) + (places?.byteLength ?? 0);
+    const { states, counts, dues, places, waits } = this;
+    const scheduling = (dues?.byteLength ?? 0) + (places?.byteLength ?? 0) + (waits?.byteLength ?? 0);
+    return states.byteLength + (counts?.byteLength ?? 0) + scheduling;
   }
 
   stateOf(offset: number): number {
@@ -88,6 +91,10 @@ export class MessagePage {
 
   placeOf(offset: number): number {
     return this.places?.[offset] ?? 0;
+  }
+
+  waitOf(offset: number): number {
+    return this.waits?.[offset] ?? 0;
   }
 
   set(offset: number, state: number, fresh = false): void {
@@ -122,6 +129,11 @@ export class MessagePage {
     this.places[offset] = place;
   }
 
+  setWait(offset: number, wait: number): void {
+    this.waits ??= new Uint16Array(PAGE_MESSAGES);
+    this.waits[offset] = wait;
+  }
+
   /**
    * Whether the consumer group has finished with all messages in this block. If so, the getter also frees the block's
    * arrays.
@@ -132,6 +144,7 @@ export class MessagePage {
     this.counts = undefined;
     this.dues = undefined;
     this.places = undefined;
+    this.waits = undefined;
     return true;
   }
 
@@ -175,9 +188,11 @@ export class MessagePage {
       const count = state === State.SETTLED ? 0 : this.countOf(at);
       const due = state === State.DELAYED || state === (State.DELAYED | FRESH) ? this.dueOf(at) : 0;
       const place = state === State.SETTLED ? 0 : this.placeOf(at);
+      const wait = state === State.SETTLED ? 0 : this.waitOf(at);
       let end = at + 1;
-      while (end < PAGE_MESSAGES && this.isEqual(end, state, count, due, place)) end++;
-      const kind = state | (count > 0 ? HAS_COUNT : 0) | (due > 0 ? HAS_DUE : 0) | (place > 0 ? HAS_PLACE : 0);
+      while (end < PAGE_MESSAGES && this.isEqual(end, state, count, due, place, wait)) end++;
+      const scheduling = (due > 0 ? HAS_DUE : 0) | (place > 0 ? HAS_PLACE : 0) | (wait > 0 ? HAS_WAIT : 0);
+      const kind = state | (count > 0 ? HAS_COUNT : 0) | scheduling;
       if (kind !== State.OPEN) empty = false;
       writer.integer(end - at).integer(kind);
       if (count > 0) writer.integer(count);
@@ -187,6 +202,7 @@ export class MessagePage {
         last = due;
       }
       if (place > 0) writer.integer(place);
+      if (wait > 0) writer.integer(wait);
       at = end;
     }
     return empty ? undefined : writer.finish();
@@ -201,11 +217,14 @@ export class MessagePage {
     return kind === State.READY || kind === State.DEAD || kind === State.HELD ? state & FRESH : state;
   }
 
-  private isEqual(offset: number, state: number, count: number, due: number, place: number): boolean {
+  private isEqual(offset: number, state: number, count: number, due: number, place: number, wait: number): boolean {
     if (this.storedState(offset) !== state) return false;
     if (state === State.SETTLED) return true;
     return (
-      this.countOf(offset) === count && this.placeOf(offset) === place && (due === 0 || this.dueOf(offset) === due)
+      this.countOf(offset) === count &&
+      this.placeOf(offset) === place &&
+      this.waitOf(offset) === wait &&
+      (due === 0 || this.dueOf(offset) === due)
     );
   }
 
@@ -225,6 +244,7 @@ export class MessagePage {
       const step = kind & HAS_DUE ? reader.integer() : 0;
       if (kind & HAS_DUE) last += step % 2 === 0 ? step / 2 : -(step + 1) / 2;
       const place = kind & HAS_PLACE ? reader.integer() : 0;
+      const wait = kind & HAS_WAIT ? reader.integer() : 0;
       if (length === 0 || at + length > PAGE_MESSAGES || (kind & STATE) > State.DELAYED) {
         throw new TrunklineError('STORE_DAMAGED', 'the stored message states cannot be read');
       }
@@ -233,6 +253,7 @@ export class MessagePage {
         page.setCount(at, count);
         if (kind & HAS_DUE) page.setDue(at, last);
         if (place > 0) page.setPlace(at, place);
+        if (wait > 0) page.setWait(at, wait);
       }
     }
     return page;

@@ -143,6 +143,11 @@ export class MessageStates {
     return this.pages.get(pageOf(sequence))?.placeOf(sequence % PAGE_MESSAGES) ?? 0;
   }
 
+  /** Returns the time from the due time of a scheduled message until it joins its key, in ms. See `JoinTimes`. */
+  waitOf(sequence: number): number {
+    return this.pages.get(pageOf(sequence))?.waitOf(sequence % PAGE_MESSAGES) ?? 0;
+  }
+
   private isDelayedUntil(sequence: number, due: number): boolean {
     if (this.stateOf(sequence) !== State.DELAYED) return false;
     return this.pages.get(pageOf(sequence))!.dueOf(sequence % PAGE_MESSAGES) === due;
@@ -362,6 +367,12 @@ export class MessageStates {
 
   setPlace(sequence: number, place: number): void {
     this.pageFor(sequence).setPlace(sequence % PAGE_MESSAGES, place);
+    this.changed.add(pageOf(sequence));
+  }
+
+  setWait(sequence: number, wait: number): void {
+    if (wait === this.waitOf(sequence)) return;
+    this.pageFor(sequence).setWait(sequence % PAGE_MESSAGES, wait);
     this.changed.add(pageOf(sequence));
   }
 

@@ -48,3 +48,9 @@ test('a scheduled message takes its place when it is due', () => {
   assert.equal(checks(scheduled, { joinedAt: 5 }), 'predecessors,order');
   assert.equal(checks({ ...scheduled, runs: [run(6, 7)] }, { joinedAt: 4 }), 'predecessors,order');
 });
+
+test('a scheduled message waits up to one second for an earlier one', () => {
+  const overtaken = { isScheduled: true, joinedAt: 1004, runs: [run(13, 14)] };
+  assert.equal(checks(overtaken, { isScheduled: true, joinedAt: 3 }), '');
+  assert.equal(checks(overtaken, { isScheduled: true, joinedAt: 4 }), 'predecessors,order');
+});

@@ -34,11 +34,35 @@ export interface Disorder {
 const finishedAt = ({ runs, deletedAt = Infinity, deadLetteredAt = Infinity }: QueuedMessage): number =>
   Math.min(deletedAt, deadLetteredAt, ...runs.map((run) => (run.hasSucceeded ? run.endedAt! : Infinity)));
 
-/** A scheduled message joins its key when it is due, and any other when it is stored. */
-function precedes(one: QueuedMessage, other: QueuedMessage): boolean {
+/** Maximum time for which a due message waits for earlier scheduled ones, in ms. */
+const MAX_WAIT = 1000;
+
+/** A message with the bounds of the time at which it joins its key. They are equal unless a fact is unknown. */
+interface Joining extends QueuedMessage {
+  readonly earliest: number;
+  readonly latest: number;
+}
+
+/** A scheduled message joins with the last earlier one that joins within `MAX_WAIT` of its due time. */
+function joiningOf(message: QueuedMessage, earlier: readonly Joining[]): Joining {
+  const { joinedAt, isScheduled } = message;
+  if (joinedAt === undefined) return { ...message, earliest: -Infinity, latest: Infinity };
+  const limit = joinedAt + MAX_WAIT;
+  let [earliest, latest] = [joinedAt, joinedAt];
+  for (const other of isScheduled ? earlier : []) {
+    if (!other.isScheduled || other.earliest > limit) continue;
+    latest = Math.max(latest, Math.min(other.latest, limit));
+    // A message that never ran may have been deleted before the group read it.
+    const wasListed = other.runs.length > 0 && other.unorderedFrom === undefined;
+    if (wasListed && other.latest <= limit) earliest = Math.max(earliest, other.earliest);
+  }
+  return { ...message, earliest, latest };
+}
+
+/** A message that is not scheduled joins its key when it is stored. */
+function precedes(one: Joining, other: Joining): boolean {
   if (!one.isScheduled && !other.isScheduled) return one.sequence < other.sequence;
-  if (one.joinedAt === undefined || other.joinedAt === undefined) return false;
-  return (one.joinedAt - other.joinedAt || one.sequence - other.sequence) < 0;
+  return (one.latest - other.earliest || one.sequence - other.sequence) < 0;
 }
 
 function* compare(earlier: QueuedMessage, later: QueuedMessage): Iterable<Disorder> {
@@ -58,10 +82,11 @@ function* compare(earlier: QueuedMessage, later: QueuedMessage): Iterable<Disord
 
 /** Returns the breaches of the order among the messages that a group must process. */
 export function* findDisorder(messages: Iterable<QueuedMessage>): Iterable<Disorder> {
-  const byKey = new Map<string, QueuedMessage[]>();
-  for (const message of [...messages].sort((a, b) => a.sequence - b.sequence)) {
-    if (message.key === '') continue;
-    const others = byKey.get(message.key) ?? [];
+  const byKey = new Map<string, Joining[]>();
+  for (const queued of [...messages].sort((a, b) => a.sequence - b.sequence)) {
+    if (queued.key === '') continue;
+    const others = byKey.get(queued.key) ?? [];
+    const message = joiningOf(queued, others);
     for (const other of others) {
       if (precedes(other, message)) yield* compare(other, message);
       else if (precedes(message, other)) yield* compare(message, other);
