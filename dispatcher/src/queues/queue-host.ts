@@ -15,6 +15,8 @@ export interface QueueHost {
   readonly log: Log;
   readonly memory: MemoryBudget;
   readonly store: Store | undefined;
+  /** Identifies the latest restore from a backup, after which sequence numbers are reused. Empty without one. */
+  readonly restoreId: Uint8Array;
   readonly readNative: NativeReader | undefined;
   /** Whether the queues have been read from the store, and must not deliver or expire anything yet. */
   readonly isRestoring: boolean;

@@ -32,7 +32,7 @@ import { Backups } from './storage/backups.js';
 import { Committer, queueRecord, removedRecord, TIME_RECORD } from './storage/committer.js';
 import { RecordList, type RecordSet } from './storage/record-set.js';
 import { Restorer } from './storage/restorer.js';
-import { type Damage, POSITION_RECORD, type Store, type StoreContents } from './storage/store.js';
+import { type Damage, POSITION_RECORD, RESTORE_RECORD, type Store, type StoreContents } from './storage/store.js';
 import { isAmqpForm, type NativeReader } from './storage/stored-message.js';
 
 const AWAY_FROM_HOME =
@@ -104,6 +104,7 @@ export class Queues implements QueueHost {
    * sees them.
    */
   readonly deletedTemporary = new QueueCounters();
+  restoreId: Uint8Array = new Uint8Array(0);
   listener: QueuesListener | undefined = undefined;
   private readonly entries = new QueueDirectory();
   /** Stored records that belong to other modules, such as the AMQP broker. */
@@ -268,6 +269,7 @@ export class Queues implements QueueHost {
     }
     for (const entry of this.entries) this.alignAutomatic(entry);
     this.foreign = restorer.foreign;
+    this.restoreId = Uint8Array.from(this.takeRecords(RESTORE_RECORD).get(RESTORE_RECORD) ?? []);
     for (const key of restorer.orphans) this.committer.record(key, null);
     // A copy that is opened as an ordinary store diverges from the log, so it must never pass for a copy again.
     if (this.takeRecords(POSITION_RECORD).size > 0) {

@@ -1,14 +1,16 @@
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TrunklineError } from '@trunkline/proto/errors';
-import { POSITION_RECORD, StoreDamage } from '../queues/storage/store.js';
+import { POSITION_RECORD, RESTORE_RECORD, StoreDamage } from '../queues/storage/store.js';
 import { BackupDecoder, type BackupHeader } from './backup-file.js';
 import { SqliteStore } from './sqlite/index.js';
 
 const READ_BYTES = 1024 * 1024;
 /** Maximum number of damaged ranges that are described. */
 const MAX_DAMAGES = 100;
+const RESTORE_ID_BYTES = 8;
 
 /** The files whose presence means that a directory contains a store. The first one is the database. */
 export const storeFiles = ['queues.db', 'queues.db-wal', 'queues.note'] as const;
@@ -72,9 +74,10 @@ async function readThrough(
   { signal, onProgress }: UnpackOptions,
 ): Promise<Omit<UnpackedBackup, keyof BackupHeader>> {
   const contents = await store.open();
+  const put = new Map<string, Uint8Array | null>([[RESTORE_RECORD, randomBytes(RESTORE_ID_BYTES)]]);
   // A backup of a replicated store is restored as an ordinary store, which can be moved into a new log.
-  if (new Map(contents.recordSet!().take(POSITION_RECORD)).size > 0)
-    await store.commit({ append: [], put: new Map([[POSITION_RECORD, null]]), trim: [], drop: [] });
+  if (new Map(contents.recordSet!().take(POSITION_RECORD)).size > 0) put.set(POSITION_RECORD, null);
+  await store.commit({ append: [], put, trim: [], drop: [] });
   const damages = contents.damages.slice(0, MAX_DAMAGES).map(({ message }) => message);
   let messages = 0;
   let bytes = 0;

@@ -7,6 +7,8 @@ import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { encodeBackup, unpackBackup } from '@trunkline/dispatcher/internal/stores';
+import { RESTORE_RECORD } from '../../../dispatcher/dist/queues/storage/store.js';
+import { SqliteStore } from '../../../dispatcher/dist/stores/sqlite/index.js';
 import { closedStore, corruptAfter, databaseOf } from '../dispatcher/stores/damaged-files.js';
 import { rejects } from '../dispatcher/stores/helpers.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
@@ -47,6 +49,19 @@ test('truncated, damaged and foreign files are rejected with the reason', async 
   ];
   for (const [bytes, reason] of cases) await rejects(unpack(t, bytes), 'STORE_DAMAGED', reason);
   await rejects(unpack(t, Buffer.from(sound).fill('2', 17, 18)), 'STORE_FAILED', /format 2.*newer version/);
+});
+
+test('each restore gives the store a new ID', async (t) => {
+  const sound = await backupOf(await soundDatabase(t));
+  const restoredId = async () => {
+    const directory = temporaryFolder(t);
+    await unpackBackup(Readable.from([sound]), directory, { signal: new AbortController().signal, onProgress() {} });
+    const store = new SqliteStore({ directory, reserveBytes: 0 });
+    const records = new Map((await store.open()).recordSet!().take(RESTORE_RECORD));
+    await store.close();
+    return records.get(RESTORE_RECORD);
+  };
+  assert.notDeepEqual(await restoredId(), await restoredId());
 });
 
 test('restore never overwrites a store, and a rejected file leaves nothing behind', async (t) => {

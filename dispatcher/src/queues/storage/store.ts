@@ -9,6 +9,8 @@ import type { RecordSet } from './record-set.js';
 
 /** The record in which a copy of a replicated store keeps its position in the log. */
 export const POSITION_RECORD = 'log';
+/** The record with the random ID that a store gets when it is restored from a backup. */
+export const RESTORE_RECORD = 'restore';
 /** Maximum size of the parts of a split chunk, in bytes, unless a message is larger. Two fill a page of SQLite. */
 export const SPLIT_BYTES = 4000;
 
