@@ -4,6 +4,7 @@ import type { Provider } from '../../providers/provider.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
+import { isAnsweredRead } from './call-rules.js';
 
 // Tracks the calls of each session. A shutdown waits for calls, but not for subscriptions.
 
@@ -54,6 +55,7 @@ export function providersOfCalls(peers: Iterable<Peer>, since?: number): Set<Pro
       const member = peer.requests.get(request);
       if (!(member instanceof StreamMember)) continue;
       const { stream } = member.lane;
+      if (peer.isDownstream && isAnsweredRead(stream)) continue;
       for (const upstream of stream.upstreams)
         if (upstream.state === 'live' || mayHaveStarted(stream, upstream)) providers.add(upstream.provider);
     }

@@ -330,6 +330,25 @@ test('a stopping dispatcher starts and answers a run that waits for the previous
   assert.deepEqual([await first, await second], ['run 0', 'run 1']);
 });
 
+test('a stopping dispatcher does not wait for a value that was read at an edge', async () => {
+  const service = { keep: 'last', linger: '30s' };
+  const { system, provide, advance } = await standalone(service);
+  const runs = await provide(silent);
+  await system.start(EDGE, [{ code: CODE, ...service, providers: [relayTo(CENTRE)] }]);
+  const { session } = await system.peer(EDGE);
+  session.send({ type: Type.REQUEST, code: CODE }, payload.request.encode({ request: 1, call: true }));
+  await advance(200);
+  runs[0]!.respond('open');
+  await advance(200);
+  let hasStopped = false;
+  void system.dispatchers
+    .get(CENTRE)!
+    .stop()
+    .then(() => (hasStopped = true));
+  await advance(1000);
+  assert.ok(hasStopped);
+});
+
 test('a run that waits for the previous one is not listed as lacking a provider', async () => {
   const { provide, client, advance } = await standalone(CALLS);
   await provide(silent);
