@@ -50,6 +50,8 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   | { readonly type: 'status'; readonly state: string; readonly reason: string }
   | ({ readonly type: 'received' } & Stamp)
   | { readonly type: 'closed' | 'began' | 'processed' | 'unsubscribed' | 'started' | 'exited' | 'filled' }
+  // A call that may fail is sent.
+  | { readonly type: 'called' }
   // A failed job has been found among the dead letters.
   | { readonly type: 'kept' }
   | { readonly type: 'gap'; readonly reason: string }

@@ -220,7 +220,8 @@ export function repeated(ledger: Ledger): Violation[] {
       const again = ledger.last('processed', entry)!;
       const at = ledger.eventAt(entry.at + CALM_MS).isGraceful ? again.at : Math.min(again.at, entry.at + CALM_MS);
       const detail = `ran at ${entry.process}, and again at ${again.process}`;
-      return { ...violation('repeated', entry, detail, at), since: entry.at };
+      // A call that a silent link has held can be moved before its first run.
+      return { ...violation('repeated', entry, detail, at), since: (ledger.last('called', entry) ?? entry).at };
     });
 }
 

@@ -33,8 +33,11 @@ function repeatEqualCalls(workload: string, request: () => Promise<unknown>): vo
 async function repeatDistinctCalls(app: App, host: string): Promise<void> {
   const client = await app.client('tcp', undefined, [host]);
   setInterval(() => {
-    for (const code of Object.values(CODES))
-      client.request(code, { params: { id: newId() }, timeoutMs }).catch(() => {});
+    for (const code of Object.values(CODES)) {
+      const id = newId();
+      record({ type: 'called', workload: RESENT, id });
+      client.request(code, { params: { id }, timeoutMs }).catch(() => {});
+    }
   }, 2000);
 }
 
