@@ -12,6 +12,12 @@ const HIGH_WATER = 256 * 1024;
 const MAX_SPARE_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 5;
 
+/** A callback, and the number of bytes of a write that precede it. */
+interface Turn {
+  readonly offset: number;
+  run(): void;
+}
+
 /**
  * Writes to a file descriptor asynchronously, in order and completely. A blocked pipe neither stops heartbeats nor
  * truncates the output at exit. If the reader closes the pipe, the output closes silently.
@@ -28,6 +34,9 @@ export class Output {
   private current: Written | undefined;
   private following: Written | undefined;
   private onClosed: () => void = () => {};
+  /** The callbacks of `inTurn` for the write in progress and for the next write. */
+  private currentTurns: Turn[] = [];
+  private followingTurns: Turn[] = [];
 
   constructor(
     private readonly fd: number,
@@ -90,6 +99,12 @@ export class Output {
     if (!this.writing) this.next();
   }
 
+  /** Calls `run` after the data buffered so far has been written, and before any later data is. */
+  inTurn(run: () => void): void {
+    if (this.closed || !this.writing) run();
+    else this.followingTurns.push({ offset: this.waiting.size, run });
+  }
+
   private next(): void {
     const written = this.waiting;
     this.waiting = this.spare;
@@ -98,28 +113,32 @@ export class Output {
     this.current = this.following;
     this.following = undefined;
     for (const resolve of this.waiters.splice(0)) resolve();
-    this.send(written.bytes);
+    if (this.followingTurns.length > 0) this.currentTurns = this.followingTurns.splice(0);
+    this.send(written.bytes, 0);
   }
 
-  private send(bytes: Uint8Array): void {
-    write(this.fd, bytes, 0, bytes.length, null, (error, written) => {
-      if (error !== null) {
-        // Retry on EAGAIN, which occurs if another process has made the shared file descriptor non-blocking.
-        if (error.code === 'EAGAIN') setTimeout(() => this.send(bytes), RETRY_MS);
-        else this.end(error);
-        return;
-      }
-      if (written < bytes.length) {
-        this.send(bytes.subarray(written));
-        return;
-      }
-      if (this.spare.capacity > MAX_SPARE_BYTES) this.spare = new ByteBuffer();
-      this.spare.clear();
-      this.current?.settle(true);
-      this.current = undefined;
-      if (this.waiting.size > 0) this.next();
-      else this.writing = false;
+  private send(bytes: Uint8Array, offset: number): void {
+    const turns = this.currentTurns;
+    while (turns[0]?.offset === offset) turns.shift()!.run();
+    if (offset === bytes.length) {
+      this.sent();
+      return;
+    }
+    write(this.fd, bytes, offset, (turns[0]?.offset ?? bytes.length) - offset, null, (error, written) => {
+      if (error === null) this.send(bytes, offset + written);
+      // Retry on EAGAIN, which occurs if another process has made the shared file descriptor non-blocking.
+      else if (error.code === 'EAGAIN') setTimeout(() => this.send(bytes, offset), RETRY_MS);
+      else this.end(error);
     });
+  }
+
+  private sent(): void {
+    if (this.spare.capacity > MAX_SPARE_BYTES) this.spare = new ByteBuffer();
+    this.spare.clear();
+    this.current?.settle(true);
+    this.current = undefined;
+    if (this.waiting.size > 0 || this.followingTurns.length > 0) this.next();
+    else this.writing = false;
   }
 
   private end(error: NodeJS.ErrnoException): void {
@@ -128,6 +147,7 @@ export class Output {
     for (const resolve of this.waiters.splice(0)) resolve();
     this.current?.settle(false);
     this.following?.settle(false);
+    for (const { run } of [...this.currentTurns.splice(0), ...this.followingTurns.splice(0)]) run();
     if (error.code !== 'EPIPE') this.failed(error);
     this.onClosed();
   }

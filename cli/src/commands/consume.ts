@@ -146,7 +146,12 @@ class Reader {
       }
     });
     consumer.on('waiting', ({ message }) => printError(`waiting: ${message}`));
-    consumer.on('gap', (gap) => this.event(gapFields(gap), gapText(gap)));
+    consumer.on('gap', (gap) => {
+      const report = () => this.event(gapFields(gap), gapText(gap));
+      // Such a gap has no sequence numbers, so only its place in the output tells where the hole is.
+      if (gap.reason === 'recording') stdout.inTurn(report);
+      else report();
+    });
     consumer.on('error', ({ code, message }) => this.event({ event: 'error', code, message }, `${code}: ${message}`));
     consumer.on('end', ({ code, message }) => {
       this.event({ event: 'end', code, message }, `${code}: ${message}`);
