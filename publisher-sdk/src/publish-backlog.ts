@@ -12,7 +12,7 @@ export interface UnconfirmedPublish {
   readonly deadline: number;
   sent: boolean;
   settled: boolean;
-  stored(sequence: number): void;
+  stored(sequence: number, isDuplicate?: boolean): void;
   failed(error: TrunklineError): void;
 }
 

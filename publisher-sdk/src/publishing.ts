@@ -97,6 +97,14 @@ export class Publishing {
     });
   }
 
+  /** Like `publish`, but resolves with the earlier message's sequence number for a duplicate, and otherwise with 0. */
+  publishUnlessKnown(code: number, body: unknown, options: Lenient<Omit<PublishOptions, 'signal'>>): Promise<number> {
+    return new Promise((resolve, reject) => {
+      const stored = (sequence: number, isDuplicate?: boolean) => resolve(isDuplicate ? sequence : 0);
+      this.add(code, body, options, timeoutOf(options), stored, reject);
+    });
+  }
+
   /**
    * Validates all messages before sending any, then publishes them as capacity becomes available.
    * @throws TrunklineError The same errors as `publish`, or PublishManyError if some messages were not confirmed.
@@ -214,7 +222,7 @@ export class Publishing {
     body: unknown,
     meta: Lenient<PublishOptions>,
     timeout: number,
-    stored: (sequence: number) => void,
+    stored: UnconfirmedPublish['stored'],
     failed: (error: TrunklineError) => void,
   ): UnconfirmedPublish {
     this.checkCapacity();
@@ -226,7 +234,7 @@ export class Publishing {
     body: unknown,
     meta: Lenient<Partial<Meta>> & { readonly json?: boolean | undefined },
     deadline: number,
-    stored: (sequence: number) => void,
+    stored: UnconfirmedPublish['stored'],
     failed: (error: TrunklineError) => void,
   ): UnconfirmedPublish {
     const backlog = this.backlog(code);
@@ -385,12 +393,13 @@ export class Publishing {
     const backlog = this.backlogs.get(readU32(batch, at + OFFSET.code));
     const fields = session.decode(payload.published, batch, at);
     if (backlog === undefined || fields === undefined) return true;
-    const { stored, refused } = fields;
+    const { stored, refused, duplicate } = fields;
     for (let index = 0; index + 2 < stored.length; index += 3) {
       const first = Math.max(stored[index]!, backlog.first);
       const end = Math.min(stored[index]! + stored[index + 1]!, backlog.end);
       const shift = stored[index + 2]! - stored[index]!;
-      for (let number = first; number < end; number++) this.settle(backlog.at(number))?.stored(number + shift);
+      for (let number = first; number < end; number++)
+        this.settle(backlog.at(number))?.stored(number + shift, duplicate);
     }
     for (const { first, count, code, message, retryable } of refused) {
       const error = new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, { retryable });

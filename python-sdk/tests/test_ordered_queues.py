@@ -87,3 +87,23 @@ async def test_a_key_waits_for_the_body_of_a_loop_that_has_timed_out(start_dispa
                 await first.ack()
                 break
             assert (first.text(), (await other.receive()).text()) == ("b1", "a1")
+
+
+@pytest.mark.parametrize(
+    ("queue", "options", "limit"), [({"rate": "1000/1s"}, {}, "concurrency (1)"), ({}, {"window": 1}, "window (1)")]
+)
+@in_loop
+async def test_a_read_warns_once_if_unsettled_messages_fill_all_places(start_dispatcher, caplog, queue, options, limit):
+    async with trunkline.connect(start_dispatcher(services=[{"code": 1, "kind": "queue", **queue}]).address) as client:
+        await client.publish_many(1, [Publication(body) for body in range(4)])
+        async with client.consumer(1, group="g", **options) as jobs:
+            acknowledged = asyncio.create_task((await jobs.receive()).ack())
+            message = await jobs.receive()
+            await acknowledged
+            assert limit not in caplog.text
+            for _ in range(2):
+                following = asyncio.create_task(jobs.receive())
+                await until(lambda: limit in caplog.text)
+                await message.ack()
+                message = await following
+    assert (message.json(), caplog.text.count(limit)) == (3, 1)

@@ -43,6 +43,8 @@ export const publish: Command = {
 Unconfirmed messages are resent after a reconnection and are stored only once. With --id, running the command
 again on the same input stores no message twice while the queue remembers the IDs: for deduplication.window (default:
 10m), and up to deduplication.maxIds (default: 100,000) from all publishers. Beyond that, every line may be stored again.
+A line with a remembered ID is counted as a duplicate. That is an error only for a dead letter whose own queue still
+remembers the ID from the failed message, because the job would not run again.
 
 Each line is published unchanged, without its line ending (LF or CRLF). UTF-16 input with a byte order mark is
 converted to UTF-8.
@@ -51,7 +53,7 @@ With --json, the optional fields are "body", "id", "tag", "key", "attrs", "conte
 A string body is published as text, {"base64": …} as bytes and any other value as JSON. Set
 "json": true to publish the first two as JSON as well. An attribute can be {"base64": …}, or {"double": …} with
 "NaN", "Infinity", "-Infinity" or "-0". Blank lines are skipped. The output of \`consume --json\` and
-\`peek --json\` is valid input.
+\`peek --json\` is valid input. In a line with "publishedAt" or "ageMs", the delay and TTL count from that publish.
 
 Reading stops at the first invalid or rejected line, and the command waits for earlier lines to be confirmed.
 SIGINT and SIGTERM also stop reading; the exit code is 0 if all input received so far was stored.
@@ -78,7 +80,9 @@ class LinePublisher {
   private bytes = 0;
   private lines = 0;
   private messages = 0;
+  /** Number of confirmed messages, including the duplicates. */
   private stored = 0;
+  private duplicates = 0;
   private inFlight = 0;
   private inFlightBytes = 0;
   private failure: Failure | undefined;
@@ -148,7 +152,7 @@ class LinePublisher {
       for (const timer of this.retries) clearTimeout(timer);
       process.stdin.destroy();
       progress?.stop();
-      printError(`${this.stored} of ${this.messages} messages published`);
+      printError(this.summary);
       await provider.close();
     }
     if (this.failure !== undefined) throw this.failure;
@@ -161,6 +165,13 @@ class LinePublisher {
     return Exit.OK;
   }
 
+  private get summary(): string {
+    const { stored, duplicates, messages } = this;
+    const published = `${stored - duplicates} of ${messages} messages published`;
+    if (duplicates === 0) return published;
+    return `${published}, ${duplicates} skipped as ${duplicates === 1 ? 'a duplicate' : 'duplicates'} of a known ID`;
+  }
+
   private get isDone(): boolean {
     return this.caughtUp && this.stored === this.messages && this.splitter.rest() === undefined;
   }
@@ -170,7 +181,7 @@ class LinePublisher {
       () => this.stored,
       (rate) => {
         const share = size ? `, ${Math.floor((100 * this.bytes) / size)} % of the file` : '';
-        return `${exactText(this.stored)} messages stored, ${bytesText(this.bytes)} read${share}, ${rate}`;
+        return `${exactText(this.stored - this.duplicates)} messages stored, ${bytesText(this.bytes)} read${share}, ${rate}`;
       },
     );
   }
@@ -245,12 +256,13 @@ class LinePublisher {
     this.lines++;
     const bytes = line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line;
     try {
-      const message = this.json ? publishedLine(bytes) : { body: bytes };
-      if (message === undefined) return false;
+      const parsed: ReturnType<typeof publishedLine> = this.json ? publishedLine(bytes) : { body: bytes };
+      if (parsed === undefined) return false;
+      const { remaining, ...message } = parsed;
       this.messages++;
       const { id, lines } = this;
       const numbered = id === undefined ? undefined : { id: lines === 1 ? id : `${id}:${lines}` };
-      this.publish({ ...this.common, ...numbered, ...message }, lines, bytes.length + this.commonBytes);
+      this.publish({ ...this.common, ...numbered, ...message, ...remaining }, lines, bytes.length + this.commonBytes);
     } catch (error) {
       this.fail(new Failure(Exit.USAGE, `line ${this.lines}: ${(error as Error).message}`));
     }
@@ -271,13 +283,24 @@ class LinePublisher {
     this.inFlight++;
     this.inFlightBytes += length;
     const { body, ...meta } = message;
-    this.provider.publish(this.code, body, { ...meta, ...this.more }).then(
-      () => {
+    this.provider.publishUnlessKnown(this.code, body, { ...meta, ...this.more }).then(
+      (original) => {
         this.stored++;
+        if (original > 0) this.skipped(message, line, original);
         this.settled(length);
       },
       (error: unknown) => this.failed(message, line, length, error),
     );
+  }
+
+  /** Counts a duplicate of the message with the sequence number `original`. */
+  private skipped({ id, attrs }: PublishMessage, line: number, original: number): void {
+    this.duplicates++;
+    // A later message with the ID is the copy that an earlier run of this command has stored.
+    const isOfFailedMessage = Number(attrs?.deadOrigin) === this.code && original <= Number(attrs?.deadSequence);
+    if (!isOfFailedMessage) return;
+    const cause = `the queue remembers the ID ${JSON.stringify(id)} from the failed message ${original}`;
+    this.fail(new Failure(Exit.REFUSED, `line ${line} was not stored, because ${cause}: give the line a new "id"`));
   }
 
   private settled(length: number): void {

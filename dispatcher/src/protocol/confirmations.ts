@@ -11,6 +11,7 @@ const MAX_REFUSED = 64;
 /** Batches the confirmations for one publisher and queue into one PUBLISHED message per event-loop iteration. */
 export class Confirmations implements Flushable, Confirm {
   private stores: number[] = [];
+  private duplicates: number[] | undefined = undefined;
   private refusals: (PublishRefusal & { first: number; count: number })[] = [];
   private dirty = false;
   private id: string | undefined = undefined;
@@ -27,8 +28,9 @@ export class Confirmations implements Flushable, Confirm {
     return this.id;
   }
 
-  stored(number: number, count: number, sequence: number): void {
-    const { stores } = this;
+  stored(number: number, count: number, sequence: number, isDuplicate = false): void {
+    if (isDuplicate) this.duplicates ??= [];
+    const stores = isDuplicate ? this.duplicates! : this.stores;
     const last = stores.length - 3;
     if (
       last >= 0 &&
@@ -62,14 +64,19 @@ export class Confirmations implements Flushable, Confirm {
 
   flush(): void {
     this.dirty = false;
-    const { stores, refusals, code, line } = this;
+    const { stores, duplicates, refusals, code, line } = this;
     this.stores = [];
+    this.duplicates = undefined;
     this.refusals = [];
     // Split large batches so that no message exceeds the peer's size limit.
     for (let at = 0, from = 0; at < stores.length || from < refusals.length; at += MAX_STORED, from += MAX_REFUSED) {
       const stored = stores.slice(at, at + MAX_STORED);
       const refused = refusals.slice(from, from + MAX_REFUSED);
       this.peer.session.send({ type: Type.PUBLISHED, code, line }, payload.published.encode({ stored, refused }));
+    }
+    for (let at = 0; duplicates !== undefined && at < duplicates.length; at += MAX_STORED) {
+      const fields = { stored: duplicates.slice(at, at + MAX_STORED), refused: [], duplicate: true };
+      this.peer.session.send({ type: Type.PUBLISHED, code, line }, payload.published.encode(fields));
     }
   }
 }
@@ -85,8 +92,8 @@ export class PublishCreditHold implements Confirm {
     peer.owedReplies++;
   }
 
-  stored(number: number, count: number, sequence: number): void {
-    this.to.stored(number, count, sequence);
+  stored(number: number, count: number, sequence: number, isDuplicate?: boolean): void {
+    this.to.stored(number, count, sequence, isDuplicate);
     this.done(count);
   }
 

@@ -252,14 +252,16 @@ export interface Published {
    */
   stored: number[];
   refused: PublishRefusal[];
+  /** Whether the publishes in `stored` repeat the IDs of earlier messages, whose sequence numbers they have. */
+  duplicate?: boolean;
 }
 const NO_REFUSAL: PublishRefusal = { first: 0, count: 0, code: '', message: '', retryable: false };
 /** @internal */
 export const published: Codec<Published> = {
   encode: (value) => generated.published.encode(value),
   decode(bytes) {
-    const { stored, refused } = generated.published.decode(bytes);
-    return { stored, refused: refused.map(refusal) };
+    const fields = generated.published.decode(bytes);
+    return { ...fields, refused: fields.refused.map(refusal) };
   },
   // The fast path reads only payloads without refusals.
   read: (batch, start, end) => generated.readPublished(batch, start, end) as Published | undefined,

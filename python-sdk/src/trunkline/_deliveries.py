@@ -146,6 +146,9 @@ class Deliveries(Reader):
         self._idle = 0
         # Whether the dispatcher may still count a handler as occupied by a message that it has taken back.
         self._owes_idle_report = False
+        # Whether the queue has a `rate`, so that `concurrency` limits the unsettled messages.
+        self._is_paced = False
+        self._has_warned_of_limit = False
         self._burst_ends_at = 0.0
         self._extension = extend_settlement("ack_timeout", options["ack_timeout"]) if "ack_timeout" in options else None
         self.is_stopping = False
@@ -197,6 +200,9 @@ class Deliveries(Reader):
             self._idle += 1
             try:
                 self._report_idle()
+                if self._held and not self.has_handler and not self._has_warned_of_limit:
+                    # A task that the application has just created may be about to settle a message.
+                    asyncio.get_running_loop().call_soon(self._warn_if_full)
                 async with asyncio.timeout(None if deadline is None else deadline - monotonic()):
                     await self.wait_for_change()
             except TimeoutError:
@@ -225,6 +231,21 @@ class Deliveries(Reader):
         if self._owes_idle_report and self._idle > 0 and not self._waiting and self._settlements is not None:
             self._owes_idle_report = self._idle + len(self._held) < self.concurrency
             self._settlements.report_idle(self._idle)
+
+    def _warn_if_full(self) -> None:
+        """Explains why a read has to wait. This is no error, because another task may settle the messages."""
+        window = self._request.window
+        is_paced = self._is_paced and self.concurrency <= window
+        if self._has_warned_of_limit or len(self._held) < (self.concurrency if is_paced else window):
+            return
+        self._has_warned_of_limit = True
+        paced = f"concurrency ({self.concurrency}), which is the limit on a queue with a rate"
+        text = (
+            "queue %d: no message arrives until one is settled or times out: unsettled messages fill the consumer's "
+            "%s. Call ack() or nack() on every message, also on one that you skip, or raise the limit "
+            "(first message: %d)"
+        )
+        log.warning(text, self.code, paced if is_paced else f"window ({window})", min(self._held))
 
     async def receive(self, deadline: float | None) -> Delivery:
         if (delivery := await self.take(deadline)) is None:
@@ -409,6 +430,7 @@ class Deliveries(Reader):
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         if self.table.session is not None:
             self._settlements = Settlements(self.table.session, Route(self.code, route.line))
+        self._is_paced = accepted.paced
         if self.is_private:
             self._resume(accepted.epoch, route.sequence)
         if self.is_stopping:

@@ -142,6 +142,7 @@ class Accepted(Payload):
     skips: bool = False
     quiet: bool = False
     offered_call: bool = False
+    paced: bool = False
 
 
 @dataclass
@@ -213,6 +214,7 @@ class PublishRefusal(Payload):
 class Published(Payload):
     stored: list[int] = field(default_factory=list)
     refused: list[PublishRefusal] = field(default_factory=list)
+    duplicate: bool = False
 
 
 @dataclass

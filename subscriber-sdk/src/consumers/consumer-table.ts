@@ -200,7 +200,10 @@ export class ConsumerTable {
     const sequence = readU53(batch, at + OFFSET.sequence);
     const { request, consumer: subscription } = entry;
     const share = new WindowShare(this.window!, { code: subscription.code, request, subscription });
-    entry.consumer.acceptedIn({ session, line, share }, { sequence, epoch, generation: 0, snapshot, resumed });
+    entry.consumer.acceptedIn(
+      { session, line, share, isPaced: answer.paced === true },
+      { sequence, epoch, generation: 0, snapshot, resumed },
+    );
     return true;
   }
 

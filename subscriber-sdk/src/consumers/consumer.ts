@@ -63,6 +63,8 @@ interface ConsumerTarget {
   readonly line: number;
   /** The part of the receive window taken by messages that are buffered for the handler. */
   readonly share: WindowShare;
+  /** Whether the queue has a `rate`, so that `concurrency` limits the unsettled messages. */
+  readonly isPaced: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
@@ -111,6 +113,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Undefined for a member of a group, and until the dispatcher has accepted the consumer. */
   private resumePosition: ResumePosition | undefined = undefined;
   private wasAccepted = false;
+  private hasWarnedOfLimit = false;
   private running = 0;
   /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
   private owesIdleReport = false;
@@ -320,6 +323,22 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     this.side.log.warn({ code: this.code, sequence }, text);
   }
 
+  /** Called when the application waits for a message. This is no error, because other code may settle the messages. */
+  private warnIfFull(): void {
+    const { auto, window, concurrency } = this.fields;
+    if (auto || this.hasWarnedOfLimit || this.stopping !== undefined) return;
+    const isPaced = this.target?.isPaced === true && concurrency <= window;
+    if (this.unsettled.size < (isPaced ? concurrency : window)) return;
+    this.hasWarnedOfLimit = true;
+    const [first] = this.unsettled;
+    const limit = isPaced
+      ? `concurrency (${concurrency}), which is the limit on a queue with a rate`
+      : `window (${window})`;
+    const remedy = 'Call ack() or nack() on every message, also on one that you skip, or raise the limit';
+    const text = `no message arrives until one is settled or times out: unsettled messages fill the consumer's ${limit}. ${remedy}`;
+    this.side.log.warn({ code: this.code, sequence: first!.sequence }, text);
+  }
+
   // ---- Handler ----
 
   /** Passes buffered messages to the handler or the `for await` loop. */
@@ -339,6 +358,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     }
     if (bytes > 0) share?.consume(bytes);
     this.reportIdle();
+    if (this.running === 0) this.warnIfFull();
   }
 
   /** Called when the application can take a message. Returns whether it gets one now. */
@@ -435,6 +455,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     caughtUp: () => {
       this.reachGaps();
       this.reportIdle();
+      this.warnIfFull();
     },
     take: (message) => {
       this.target?.share.consume(message.length);

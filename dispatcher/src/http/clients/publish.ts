@@ -123,7 +123,7 @@ export class Publication implements SessionListener {
       const line = publishedLine(bytes);
       hash?.add(bytes, line?.attrs);
       if (line === undefined) return;
-      const { body: _body, json: _json, ...own } = line;
+      const { body: _body, json: _json, remaining: _remaining, ...own } = line;
       if (hash !== undefined && own.id === undefined) {
         derived.push(this.messages.length);
         this.append(line, { ...meta, ...own, id: `${meta.id}:${number}` });
@@ -148,11 +148,12 @@ export class Publication implements SessionListener {
     this.messages[index] = withFingerprint(message, hasRoom ? fingerprint : exactOf(fingerprint));
   }
 
-  private append({ body, json }: PublishedLine, meta: Partial<Meta>): Uint8Array {
+  /** The remaining times replace those of `meta` only here, because a retry must have the same fingerprint. */
+  private append({ body, json, remaining }: PublishedLine, meta: Partial<Meta>): Uint8Array {
     const flags = (json ? Flag.JSON : 0) | (meta.id === undefined ? 0 : Flag.ID);
     const sequence = this.messages.length + 1;
     const header = { type: Type.PUBLISH, code: this.code, line: UNTRACKED_PUBLISHER, sequence, flags };
-    const message = this.session.checked(pooledMessage(header, body, { key: this.defaultKey, ...meta }));
+    const message = this.session.checked(pooledMessage(header, body, { key: this.defaultKey, ...meta, ...remaining }));
     this.messages.push(message);
     this.sequences.push(null);
     return message;

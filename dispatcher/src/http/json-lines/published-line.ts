@@ -6,6 +6,8 @@ import { fieldText, isMarked } from './message-json.js';
 export interface PublishedLine extends Partial<Meta> {
   readonly body?: unknown;
   readonly json?: boolean;
+  /** What is left of the delay and TTL of a message that was copied from a queue. */
+  readonly remaining?: Pick<Meta, 'ttlMs' | 'delayMs'>;
 }
 
 interface PushedLine {
@@ -17,7 +19,7 @@ interface PushedLine {
 const text = new TextDecoder('utf-8', { fatal: true });
 const known: readonly string[] = ['body', 'id', 'tag', 'key', 'attrs', 'contentType', 'ttlMs', 'delayMs', 'json'];
 const pushed: readonly string[] = ['params', 'body', 'tag', 'key', 'attrs', 'contentType', 'json'];
-/** Fields printed by `consume --json` and `peek --json` that are ignored when a message is republished. */
+/** Fields printed by `consume --json` and `peek --json` that are not part of a republished message. */
 const ignored: readonly string[] = [
   'code',
   'sequence',
@@ -49,8 +51,24 @@ export function publishedLine(line: Uint8Array): PublishedLine | undefined {
       throw new Error(`peek truncated this body of ${fields.size} bytes: use consume to get the whole body`);
     throw new Error(`unknown field ${JSON.stringify(name)}: the valid fields are ${known.join(', ')}`);
   }
-  return { ...metaOf(fields), ...bodyOf(fields, json) };
+  return { ...metaOf(fields), ...bodyOf(fields, json), ...remainingOf(fields) };
 }
+
+/** The delay and TTL of a copy count from the original's publish. Invalid times are left for the encoder to refuse. */
+function remainingOf({ publishedAt, ageMs, ttlMs, delayMs }: LineFields): Pick<PublishedLine, 'remaining'> | undefined {
+  if (ttlMs === undefined && delayMs === undefined) return undefined;
+  const age = typeof publishedAt === 'number' ? Date.now() - publishedAt : ageMs;
+  if (typeof age !== 'number' || age <= 0) return undefined;
+  const left = (time: number, min: number) => Math.max(min, time - Math.round(age));
+  return {
+    remaining: {
+      ...(isPositive(ttlMs) && { ttlMs: left(ttlMs, 1) }),
+      ...(isPositive(delayMs) && { delayMs: left(delayMs, 0) }),
+    },
+  };
+}
+
+const isPositive = (time: unknown): time is number => Number.isSafeInteger(time) && (time as number) > 0;
 
 /**
  * Parses one line of a post to a pushed service. Returns undefined for a blank line.

@@ -43,10 +43,17 @@ export interface NumberedMessages {
   readonly number: number;
 }
 
+/** A message whose ID the queue knows. */
+interface Duplicate {
+  readonly publisher: Publisher | undefined;
+  readonly number: number;
+  readonly confirm: Confirm;
+}
+
 /** The first message with an ID, until it is stored. Duplicates that arrive in the meantime share its outcome. */
 class PendingId implements Confirm {
   private block: IdBlock | undefined = undefined;
-  private duplicates: { readonly number: number; readonly confirm: Confirm }[] | undefined = undefined;
+  private duplicates: Duplicate[] | undefined = undefined;
 
   constructor(
     private readonly owner: MessageIds,
@@ -55,9 +62,9 @@ class PendingId implements Confirm {
     private readonly confirm: Confirm,
   ) {}
 
-  addDuplicate(number: number, confirm: Confirm): void {
+  addDuplicate(duplicate: Duplicate): void {
     this.duplicates ??= [];
-    this.duplicates.push({ number, confirm });
+    this.duplicates.push(duplicate);
   }
 
   assigned(sequence = 0): void {
@@ -67,7 +74,7 @@ class PendingId implements Confirm {
   stored(number: number, count: number, sequence: number): void {
     this.owner.settled(this.id, this.block, 'stored');
     this.confirm.stored(number, count, sequence);
-    for (const each of this.duplicates ?? []) this.owner.confirmDuplicate(each.confirm, each.number, sequence);
+    for (const each of this.duplicates ?? []) this.owner.confirmDuplicate(each, sequence);
   }
 
   refused(number: number, count: number, reason: PublishRefusal): void {
@@ -117,7 +124,7 @@ export class MessageIds {
     for (let at = 0, number = first; at < bytes.length; at += readU32(bytes, at), number++) {
       const { id } = metaOf(bytes, at) ?? {};
       const fingerprint = publisher === undefined ? readFingerprint(bytes, at) : 0;
-      const target = id === undefined ? confirm : this.admit(id, fingerprint, number, confirm);
+      const target = id === undefined ? confirm : this.admit(publisher, id, fingerprint, number, confirm);
       if (target === undefined) continue;
       const buffer = typeof fingerprint === 'number' ? bytes : withoutExtension(bytes, at);
       const start = buffer === bytes ? at : 0;
@@ -126,12 +133,18 @@ export class MessageIds {
   }
 
   /** Returns the callback with which to publish a new message, or undefined if the message must not be published. */
-  private admit(id: string, fingerprint: Fingerprint, number: number, confirm: Confirm): Confirm | undefined {
+  private admit(
+    publisher: Publisher | undefined,
+    id: string,
+    fingerprint: Fingerprint,
+    number: number,
+    confirm: Confirm,
+  ): Confirm | undefined {
     const original = this.pending.get(id) ?? this.sequences.get(id);
     if (fingerprint !== 0 && this.conflicts(id, fingerprint))
       this.queue.publishBuffer.reject(confirm, number, conflict(id));
-    else if (typeof original === 'number') this.confirmDuplicate(confirm, number, original);
-    else if (original !== undefined) original.addDuplicate(number, confirm);
+    else if (typeof original === 'number') this.confirmDuplicate({ publisher, number, confirm }, original);
+    else if (original !== undefined) original.addDuplicate({ publisher, number, confirm });
     else if (id.length > MAX_MESSAGE_ID) this.queue.publishBuffer.reject(confirm, number, TOO_LONG);
     // Forgetting IDs early would silently admit duplicates, so reject the messages that would enlarge the window.
     else if (this.queue.host.memory.ids.isFrozen && this.size < this.queue.options.deduplication.maxIds) {
@@ -149,9 +162,11 @@ export class MessageIds {
     return original !== 0 && !matches(original, fingerprint);
   }
 
-  confirmDuplicate(confirm: Confirm, number: number, sequence: number): void {
+  confirmDuplicate({ publisher, number, confirm }: Duplicate, sequence: number): void {
     this.queue.counters.duplicates++;
-    confirm.stored(number, 1, sequence);
+    // A message that is resent after a reconnect finds its own ID.
+    const own = publisher?.find(number);
+    confirm.stored(number, 1, sequence, own === undefined || own === 'forgotten');
   }
 
   /** Adds an ID to the commit that is being assembled. */

@@ -10,7 +10,8 @@ export interface Confirm {
    * @param sequence Sequence number of the first message, if the messages go to a single queue.
    */
   assigned?(sequence?: number): void;
-  stored(number: number, count: number, sequence: number): void;
+  /** @param isDuplicate Whether the queue has kept an earlier message with the same ID instead. */
+  stored(number: number, count: number, sequence: number, isDuplicate?: boolean): void;
   /** Called when the messages were rejected. None of them was stored. */
   refused(number: number, count: number, reason: PublishRefusal): void;
   /**
