@@ -83,7 +83,7 @@ export {
 export { checkPrecision, exactNumber, JsonReader, markedJson, readJson, writeJson } from './wire/json.js';
 export { isPage } from './wire/json-losses.js';
 export { decodeJson, encodeBody, encodeMessage, MessageEncoder, messageKey } from './wire/message.js';
-export { decodeMeta, EMPTY_META, encodeMeta, MAX_MESSAGE_ID, MAX_META, timesFault } from './wire/meta.js';
+export { decodeMeta, EMPTY_META, encodeMeta, MAX_MESSAGE_ID, MAX_META } from './wire/meta.js';
 export { isReadableMeta } from './wire/meta-check.js';
 export { MetaScan } from './wire/meta-scan.js';
 export { MetaWriter } from './wire/meta-writer.js';

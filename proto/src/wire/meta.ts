@@ -86,21 +86,9 @@ export function isTimed({ ttlMs, delayMs }: Lenient<Partial<Meta>>): boolean {
   return ttlMs !== undefined || delayMs !== undefined;
 }
 
-function encodeTimes(message: trunkline.Meta.$Properties, meta: Lenient<Partial<Meta>>): void {
-  const { ttlMs, delayMs } = meta;
+function encodeTimes(message: trunkline.Meta.$Properties, { ttlMs, delayMs }: Lenient<Partial<Meta>>): void {
   if (ttlMs !== undefined) message.ttlMs = milliseconds('ttlMs', ttlMs, 1);
   if (delayMs !== undefined) message.delayMs = milliseconds('delayMs', delayMs, 0);
-  const fault = timesFault(meta);
-  if (fault !== undefined) throw new TrunklineError('META_INVALID', fault);
-}
-
-/**
- * Explains why a message with these times could never be delivered, if that is the case.
- * @internal
- */
-export function timesFault({ ttlMs, delayMs }: Lenient<Partial<Meta>>): string | undefined {
-  if (ttlMs === undefined || delayMs === undefined || ttlMs > delayMs) return undefined;
-  return `the message would expire after ${ttlMs} ms, but is delayed for ${delayMs} ms: both count from the publish, so add the delay to the TTL`;
 }
 
 function milliseconds(field: string, value: unknown, min: number): number {

@@ -17,7 +17,7 @@ for (const full of ['refuse', 'dropOldest']) {
   });
 }
 
-test('the SDK refuses a message that would expire before it is due', async () => {
+test('the queue refuses a message that would expire before it is due', async () => {
   const system = await startQueueSystem();
   const publish = async (ttlMs: number) =>
     settled(system, system.provider().publish(QUEUE, 'job', { ttlMs, delayMs: 100 }));
