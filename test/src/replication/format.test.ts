@@ -1,4 +1,4 @@
-// The log is stored data: every later version must read test/fixtures/log-1.
+// The log is stored data: every later version must read each test/fixtures/log-N.
 
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -14,29 +14,33 @@ import { temporaryFolder } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
 import { claim, startReplica } from './local-replica.js';
 
-const fixture = (name: string) => gunzipSync(readFileSync(new URL(`../../fixtures/log-1/${name}.gz`, import.meta.url)));
+const fixture = (name: string, format: number) =>
+  gunzipSync(readFileSync(new URL(`../../fixtures/log-${format}/${name}.gz`, import.meta.url)));
 
-function storedLog(): MemoryLog {
+function storedLog(format = 1): MemoryLog {
   const log = new MemoryLog(16 * 1024, 2 ** 30);
-  const entries: [number, Topic, string][] = JSON.parse(String(fixture('entries.json')));
+  const entries: [number, Topic, string][] = JSON.parse(String(fixture('entries.json', format)));
   log.entries = entries.map(([sequence, topic, bytes]) => ({ sequence, topic, bytes: Buffer.from(bytes, 'base64') }));
   return Object.assign(log, { exists: true, last: entries.at(-1)![0] });
 }
 
-function follow(context: TestContext, log: MemoryLog, hasCopy: boolean) {
+function follow(context: TestContext, log: MemoryLog, hasCopy: boolean, format = 1) {
   const directory = temporaryFolder(context);
-  if (hasCopy) writeFileSync(join(directory, 'queues.db'), fixture('queues.db'));
+  if (hasCopy) writeFileSync(join(directory, 'queues.db'), fixture('queues.db', format));
   return startReplica(log.client(), new CopyDirectory(directory));
 }
 
-for (const [who, hasCopy] of [
-  ['an empty node', false],
-  ['an outdated copy', true],
+for (const [who, hasCopy, format] of [
+  ['an empty node', false, 1],
+  ['an outdated copy', true, 1],
+  ['an empty node', false, 2],
+  ['an outdated copy', true, 2],
 ] as const) {
-  test(`${who} reads a log of format 1`, async (t) => {
-    const log = storedLog();
+  test(`${who} reads a log of format ${format}`, async (t) => {
+    const log = storedLog(format);
+    assert.deepEqual(new Set(log.entries.map(({ bytes }) => bytes[0])), new Set([format]));
     assert.deepEqual(new Set(log.entries.map(({ bytes }) => bytes[1])), new Set([1, 2, 3, 4, 5, 6]));
-    const replica = follow(t, log, hasCopy);
+    const replica = follow(t, log, hasCopy, format);
     try {
       const store = await claim(replica);
       const { records, queues, damages } = await store.open();
