@@ -241,6 +241,13 @@ const GAPS: readonly Allowance[] = [
     page: 'queues.md',
     sentence: 'it begins at the oldest message, with a `gap` event for those that are deleted already',
   },
+  {
+    ...GAP,
+    workload: /-recording$/,
+    during: /^(replicated|fixed-home): start$/,
+    page: 'publishing.md',
+    sentence: 'a takeover of the queue, or a move of the stream to another node',
+  },
   { ...EDGE_FAILOVER, workload: /^(streams|kinds)\//, during: /^relay: .*provider/ },
   {
     ...GAP,

@@ -40,7 +40,8 @@ export function dispatcherFile(
     providers: push ? relays.slice(0, 1) : relays,
   }));
   // With `linger`, a reader resumes the stream that it has left, as if another one had kept it open.
-  const range = [{ code: '1000-1999', providers: relays, keep: 'last', linger: '30s' }];
+  // Only the edge can move a stream to a provider at the other central dispatcher.
+  const range = [{ code: '1000-1999', providers: relays, keep: 'last', linger: '30s', failoverAfter: '1s' }];
   const atEdge = { edge: relayed, [RANGE_EDGE]: range }[name];
   const nats = NATS_SERVERS.map((server) => `nats://${ip(server)}:4222`);
   const routes = hasPlatform
