@@ -39,7 +39,6 @@ const HTTP_LIMITS = {
   silence: 0,
   errors: 0,
   retryAfter: 0,
-  truncatedBody: 0,
   earlierDate: 0,
   proxy: 0,
 };

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
+import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
 import { figuresOf, observe, POLL_INTERVAL, startApi, startSources } from './harness.js';
@@ -49,36 +49,40 @@ const sends =
 for (const [encoding, compress] of [
   ['gzip', gzipSync],
   ['deflate', deflateSync],
-  ['deflate', deflateRawSync],
   ['br', brotliCompressSync],
 ] as const) {
-  test(`"truncatedBody": "stale" refuses only a truncated body of ${compress.name} as ${encoding}`, async (t) => {
+  test(`a body in ${encoding} is read, and is a failure if it is truncated`, async (t) => {
     let body: Uint8Array = compress(LINES);
-    const source = { module: moduleOf(t, COUNTS_LINES), truncatedBody: 'stale' };
+    const source = { module: moduleOf(t, COUNTS_LINES) };
     const headers = { 'content-encoding': encoding };
     const { api, seen } = await poll(t, (...given) => sends(body, headers)(...given), source);
     await until(() => api.requests.length > 1, 'a second poll');
     assert.equal(api.requests[0]!.socket, api.requests[1]!.socket, 'the connection is reused');
     body = body.subarray(0, body.length >> 1);
     await until(() => seen.reasons.length > 0, 'a failure');
-    assert.deepEqual(
-      [seen.texts, seen.reasons[0]],
-      [['2000'], 'api: the compressed body of the response is truncated'],
-    );
+    assert.deepEqual(seen.texts, ['2000']);
+    assert.match(seen.reasons[0]!, /^api: the compressed body of the response is truncated/);
   });
 }
 
-test('without the option, a body without its trailer is read whole, with a warning only if a module decodes it', async (t) => {
-  for (const [text, source, expected, warnings] of [
-    [LINES, { module: moduleOf(t, COUNTS_LINES) }, '2000', 1],
-    [JSON.stringify(LINES), {}, JSON.stringify(LINES), 0],
-  ] as const) {
-    const answer = sends(gzipSync(text).subarray(0, -8), { 'content-encoding': 'gzip' });
-    const { api, local, outcome } = await poll(t, answer, source);
-    assert.equal(await outcome(), expected);
-    await until(() => api.requests.length > 2, 'further polls');
-    assert.equal(JSON.stringify(local.logged).split('truncatedBody').length - 1, warnings);
+test('a server that omits the trailer is read once the source sets the header that the reason names', async (t) => {
+  const answer: Answer = (request, response) =>
+    request.headers['accept-encoding'] === 'identity'
+      ? response.end('1')
+      : sends(gzipSync('1').subarray(0, -8), { 'content-encoding': 'gzip' })(request, response);
+  assert.match(await (await poll(t, answer)).outcome(), /truncated; .* "accept-encoding" to "identity" in "headers"$/);
+  assert.equal(await (await poll(t, answer, { headers: { 'Accept-Encoding': 'identity' } })).outcome(), '1');
+});
+
+test('a response without content may name an encoding', async (t) => {
+  const gzip = { 'content-encoding': 'gzip' };
+  for (const answer of [sends('', gzip, 204), sends('', { ...gzip, 'content-length': '0' })]) {
+    assert.equal(await (await poll(t, answer)).outcome(), 'null');
   }
+});
+
+test('the error for "truncatedBody" says to delete it', async (t) => {
+  await assert.rejects(poll(t, sends('1'), { truncatedBody: 'stale' }), /has been removed: .* delete this line/);
 });
 
 test('a module decodes the body of an error that is data', async (t) => {
@@ -91,7 +95,8 @@ test('failures name an interrupted error body, a wrong encoding and oversized he
     response.writeHead(503, { 'content-length': '10' }).write('12', () => response.destroy());
   for (const [answer, expected] of [
     [interrupted, /answered 503, but its body was interrupted/],
-    [sends('plain', { 'content-encoding': 'gzip' }), /not in the content encoding gzip$/],
+    [sends('plain', { 'content-encoding': 'gzip' }), /not in the content encoding that it states$/],
+    [sends('<html>plain</html>', { 'content-encoding': 'br' }), /not in the content encoding that it states$/],
     [sends('1', { 'x-large': 'x'.repeat(300_000) }), /headers of the response exceed 262144 bytes$/],
     [sends('1', { 'x-large': 'x'.repeat(200_000) }), /^1$/],
   ] as const) {

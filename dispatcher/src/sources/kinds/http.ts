@@ -37,10 +37,6 @@ const sourceOptions = {
     100_000,
     'Maximum number of open event streams. Further requests fail with `LIMIT_EXCEEDED`.',
   ).default(100),
-  truncatedBody: choice(
-    ['warn', 'stale'],
-    'What a [compressed body without its end](source-reference.md#incomplete-bodies) means: `"warn"` reads it, with a warning if a module decodes it, and `"stale"` is a failure.',
-  ).having({ defaultText: '`"warn"`' }),
   earlierDate: choice(
     ['ignore', 'fetch'],
     'The reaction to a [304 with an earlier `Last-Modified`](source-reference.md#restored-files): `"ignore"` keeps the known version, and `"fetch"` takes the earlier one.',

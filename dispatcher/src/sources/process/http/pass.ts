@@ -3,7 +3,7 @@ import { type Document, parseDocument, parseInCharset, textOf } from '../documen
 import type { Verdict } from '../error-rules.js';
 import { verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
-import { type Response, TRUNCATION_ADVICE } from '../network/client.js';
+import type { Response } from '../network/client.js';
 import { ReusedConnectionClosed, type SourceRequest } from '../network/transport.js';
 import { Pointer } from '../pointer.js';
 import { documentOf, isProvisional, NO_CONTENT, type Page, type Pass } from '../poll/fetcher.js';
@@ -301,11 +301,9 @@ export class HttpPass implements Pass {
 
   /** Returns null for a response that is empty or skipped, and undefined for one that cannot be read. */
   private decode({ url }: Address, response: Response, hooks: Hooks, isData: boolean): Document | undefined | null {
-    const { header, body, isTruncated } = response;
+    const { header, body } = response;
     if (body.length === 0 || this.isDeclaredEmpty(response)) return null;
     if (!isData) return parseDocument(body) ?? null;
-    // Truncated JSON is not readable, but a module may take half of a file for the whole.
-    if (isTruncated && hooks.has('decode')) this.client.statistics.advise(TRUNCATION_ADVICE, this.target.service.code);
     const contentType = header('content-type') ?? '';
     const document = hooks.decode(body, { contentType, isBinary: true, url, header });
     return document === undefined && !hooks.has('decode') ? parseInCharset(body, contentType) : document;

@@ -35,8 +35,6 @@ const LOGGED_PAUSE = 60_000;
 /** Interval at which the age of a refresh token is checked, in ms. A takeover can make its renewal due at any time. */
 const CHECK_TOKEN_EVERY = 1000;
 
-const TRUNCATED = 'the compressed body of the response is truncated';
-export const TRUNCATION_ADVICE = `${TRUNCATED}, so the module may have read only a part of the data; set "truncatedBody" to "stale" to refuse such a body`;
 const LOGIN_PAGE = 'if an expired session leads to a login page, add an error rule with "then": "renew"';
 
 /** Whether a body has the expected format, has another one, or has made the module's `decode` throw. */
@@ -50,8 +48,6 @@ export interface Response {
   readonly body: Uint8Array;
   /** Why the body of an error response has been dropped. */
   readonly defect?: SourceError;
-  /** Whether the body was compressed, and lacks the end of its format. */
-  readonly isTruncated?: boolean;
 }
 
 /** The part of a service that affects how its responses are judged. */
@@ -373,21 +369,14 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     // A body that is too large or incomplete is never judged.
     this.statistics.answered(status);
     try {
-      return { status, header, ...(await this.readWhole(response, limit)) };
+      const body = await readBody(response.chunks, limit);
+      if (body === undefined) throw new SourceError(`the response exceeds ${limit} bytes`);
+      return { status, header, body };
     } catch (error) {
       if (status < 300) throw networkError(error);
       const defect = networkError(error, `the source answered ${status}, but its body was interrupted`);
       return { status, header, body: new Uint8Array(), ...(mayBeData && { defect }) };
     }
-  }
-
-  private async readWhole(response: OpenResponse, limit: number) {
-    const body = await readBody(response.chunks, limit);
-    if (body === undefined) throw new SourceError(`the response exceeds ${limit} bytes`);
-    const { isTruncated = false } = response;
-    if (isTruncated && (this.definition as { truncatedBody?: string }).truncatedBody === 'stale')
-      throw new SourceError(TRUNCATED);
-    return { body, isTruncated };
   }
 
   /**
@@ -437,8 +426,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     await this.queue.turn(this.closing.signal);
     if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, Hooks.none(this.context)));
     this.statistics.requests++;
-    const { status, header, body, isTruncated } = await this.exchange(request);
-    if (isTruncated) this.statistics.advise(TRUNCATION_ADVICE);
+    const { status, header, body } = await this.exchange(request);
     this.judge(request, { status, header });
     return { status, header, text: () => textOf(body) ?? '', json: () => parseDocument(body)?.value };
   }

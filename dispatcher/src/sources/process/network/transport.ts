@@ -1,10 +1,11 @@
-import { request as plainRequest, type RequestOptions } from 'node:http';
+import { type IncomingMessage, request as plainRequest, type RequestOptions } from 'node:http';
 import { request as secureRequest } from 'node:https';
+import { pipeline } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
+import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import type { SourceRequest } from '../../module.js';
 import type { Header } from '../rate-limit.js';
 import { codeOf, SourceError } from '../source.js';
-import { decompressed } from './decompression.js';
 
 export type { SourceRequest };
 
@@ -16,8 +17,6 @@ export interface OpenResponse {
   readonly cookies?: readonly string[] | undefined;
   /** The decompressed body. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** Set after the last chunk if the body was compressed, and lacks the end of its format. */
-  isTruncated?: boolean;
 }
 
 /** A connection from the pool has closed before any response, as when the server's idle timeout crosses the request. */
@@ -36,6 +35,9 @@ export type Transport = (request: SourceRequest, signal: AbortSignal, onUnsent?:
 const UNREACHABLE = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH)$/;
 const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/;
 
+const TRUNCATED =
+  'the compressed body of the response is truncated; if the server always omits its end, set "accept-encoding" to "identity" in "headers"';
+
 export const isUntrusted = (error: unknown): boolean => UNTRUSTED.test(codeOf(error));
 
 /** Describes a network error without its message, which can contain the URL or a header. */
@@ -43,6 +45,8 @@ export function networkError(error: unknown, what = 'no response'): SourceError 
   if (error instanceof SourceError) return error;
   const code = codeOf(error);
   if (code === 'HPE_HEADER_OVERFLOW') return new SourceError(`the headers of the response exceed ${MAX_HEADERS} bytes`);
+  if (code === 'Z_BUF_ERROR') return new SourceError(TRUNCATED);
+  if (/^(Z_|ERR__ERROR_)/.test(code)) return new SourceError('the body is not in the content encoding that it states');
   const advice = isUntrusted(error) ? '; set "tls.caFile" to trust this certificate' : '';
   return new SourceError(`${what} (${code})${advice}`, UNREACHABLE.test(code));
 }
@@ -65,15 +69,8 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       const request = send(url, { ...options, maxHeaderSize: MAX_HEADERS }, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
-        const opened: OpenResponse = {
-          status: response.statusCode!,
-          header,
-          cookies: response.headers['set-cookie'],
-          chunks: decompressed(response, header('content-encoding'), () => {
-            opened.isTruncated = true;
-          }),
-        };
-        resolve(opened);
+        const chunks = decompressed(response, method);
+        resolve({ status: response.statusCode!, header, cookies: response.headers['set-cookie'], chunks });
       });
       request.on('socket', (socket) => {
         const { bytesRead } = socket;
@@ -91,6 +88,16 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       throw isRace ? new ReusedConnectionClosed(networkError(error).message) : error;
     });
   };
+}
+
+/** A response without content can still name the encoding that its content would have. */
+function decompressed(response: IncomingMessage, method: string): AsyncIterable<Uint8Array> {
+  const { statusCode, headers } = response;
+  const coding = headers['content-encoding']?.toLowerCase() ?? '';
+  const isEmpty = method === 'HEAD' || statusCode === 204 || statusCode === 304 || headers['content-length'] === '0';
+  if (isEmpty || !/^((x-)?(gzip|deflate)|br)$/.test(coding)) return response;
+  // The reader of the decoder gets the errors of both streams.
+  return pipeline(response, coding === 'br' ? createBrotliDecompress() : createUnzip(), () => {});
 }
 
 /** Encodes an event ID outside Latin-1 as UTF-8. Others stay, because many servers read their headers as Latin-1. */
