@@ -76,9 +76,8 @@ test('a server that omits the trailer is read once the source sets the header th
 
 test('a response without content may name an encoding', async (t) => {
   const gzip = { 'content-encoding': 'gzip' };
-  for (const answer of [sends('', gzip, 204), sends('', { ...gzip, 'content-length': '0' })]) {
-    assert.equal(await (await poll(t, answer)).outcome(), 'null');
-  }
+  assert.equal(await (await poll(t, sends('', gzip, 204))).outcome(), 'null');
+  assert.match(await (await poll(t, sends('', { ...gzip, 'content-length': '0' }))).outcome(), /200 without a body$/);
 });
 
 test('the error for "truncatedBody" says to delete it', async (t) => {
