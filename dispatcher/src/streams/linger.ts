@@ -88,7 +88,7 @@ export class Leftovers {
 /** Removes an idle subscription, and notifies the relay or cluster node that made it. */
 export function dropIdle(member: StreamMember): void {
   const { peer, code } = member;
-  for (const request of [...member.requests()]) {
+  for (const request of member.requests()) {
     peer.session.send({ type: Type.IDLE, code, line: request });
     peer.cancel(request);
   }

@@ -24,6 +24,7 @@ export interface Resendable {
 }
 
 export const idOf = ({ id }: Resendable): number | string => (typeof id === 'number' ? id : paramsKey(id));
+const isCaller = (request: Resendable): boolean => request.isCaller;
 const nameOf = (request: Resendable): string => `${request.origin}\u0100${idOf(request)}`;
 
 /** Undefined for a subscription, and for a request that cannot be resent, such as that of an HTTP client. */
@@ -94,7 +95,8 @@ export class Resends {
   complete(stream: Stream, ending: Ending): void {
     const { service, code, params } = stream;
     if (isSuccess(ending) && (ending.hidden || !this.hasLastResponseOf(stream))) return;
-    const callers = [...(this.byName?.values() ?? [this.first])].filter(({ isCaller }) => isCaller);
+    const requests = this.byName === undefined ? [this.first] : [...this.byName.values()];
+    const callers = requests.every(isCaller) ? requests : requests.filter(isCaller);
     const result = isSuccess(ending) ? this.result : undefined;
     service.owner.recentOutcomes.add(callers, { code, params, result, ending });
   }
