@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { payload } from '@trunkline/proto/internal';
 import { type Claim, elect, OTHER_PROVIDERS, Rank, UNUSED } from '../../../dispatcher/dist/sources/election.js';
 import { Ledger } from '../../../dispatcher/dist/sources/ledger.js';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
+import { Dispatchers } from '../../../dispatcher/dist/sources/process/dispatchers.js';
 import { Grants } from '../../../dispatcher/dist/sources/process/permit.js';
 import { FairQueue } from '../../../dispatcher/dist/sources/process/poll/fair-queue.js';
 
@@ -67,6 +70,41 @@ test('a runner that wins a race between nodes that start together keeps its full
   answer(claim('a', { held: true }), claim('b', { left: UNUSED }));
   grants.set({}, 4000);
   assert.equal(budget.left, 50);
+});
+
+test('a runner that loses such a race confirms that only when all of its sources have stopped', async () => {
+  const clock = { now: () => 0 };
+  const stakeOf = () => ({
+    // A superseded source is reopened, which sends a report.
+    grants: new Grants(clock, { changed() {}, inherit() {}, superseded: () => dispatchers.report() }),
+    saved: { records: [], idle: async () => {} },
+    savedBudget: { restore() {}, release() {} },
+    results: new Map(),
+  });
+  const stakes = new Map(['api', 'daily'].map((id) => [id, stakeOf()]));
+  const claims = () => [...stakes].map(([id, { grants }]) => ({ id, codes: [1], active: grants.isValid, left: 50 }));
+  const reporter = { stakes, report: () => ({ sources: [], claims: claims() }), resume() {}, granted() {} };
+  const dispatchers: Dispatchers = new Dispatchers(
+    { clock, timers: { start() {}, stop() {} } } as never,
+    reporter as never,
+  );
+  const reports: payload.SourceReport[] = [];
+  const send = (_header: unknown, bytes: Uint8Array) => reports.push(payload.sourceReport.decode(bytes));
+  const session = { peerMaxMessage: 65_536, send, decode: () => ({}) };
+  const answer = (grant: object) => {
+    session.decode = () => ({ time: 0, validMs: 4000, grants: [...stakes.keys()].map((id) => ({ id, ...grant })) });
+    dispatchers.status(session as never, new Uint8Array(32), 0, undefined);
+  };
+  dispatchers.opened(session as never);
+  answer({ granted: true });
+  answer({ granted: false, legacy: { inUse: true, left: 0, idleMs: 0, pauseMs: 0, waitMs: 0, pace: 0 } });
+  await setImmediate();
+  dispatchers.report();
+  const confirming = reports.filter(({ answers }) => answers === 2);
+  assert.deepEqual(
+    confirming.map((report) => report.claims.some(({ active }) => active)),
+    [false],
+  );
 });
 
 test('a runner that wakes from a freeze sends nothing, and keeps its bucket only if nobody has taken over', () => {

@@ -46,7 +46,7 @@ export interface Reporter {
 class Link {
   /** The number of answers that it has sent. */
   answers = 0;
-  /** The numbers of the answers that ended a grant, until the state of that source is stored. */
+  /** The numbers of the answer that is being applied, and of those that ended a grant whose state is not stored yet. */
   readonly unconfirmed = new Set<number>();
   /** Its versions of the records, as of the last answer. */
   records = new Map<string, Pick<payload.SavedRecord, 'version' | 'stored'>>();
@@ -241,6 +241,8 @@ export class Dispatchers implements Sharing {
 
   private apply(session: Session, link: Link, { time, validMs, grants: all }: payload.SourceGrants): void {
     const number = ++link.answers;
+    // A source that is reopened below reports at once, when the later ones are still active.
+    link.unconfirmed.add(number);
     const interval = Math.max(1, Math.min(REPORT_EVERY, validMs / RENEWALS));
     let isNews = interval < this.interval;
     this.interval = interval;
@@ -265,8 +267,7 @@ export class Dispatchers implements Sharing {
       this.reporter.granted(id, reset);
     }
     if (isNews) this.reportSoon();
-    if (revoked.length === 0) return;
-    link.unconfirmed.add(number);
+    if (revoked.length === 0) return void link.unconfirmed.delete(number);
     void this.settle(revoked).then(() => {
       link.unconfirmed.delete(number);
       if (this.state === 'running') this.reportSoon();
