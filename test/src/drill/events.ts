@@ -144,6 +144,7 @@ async function roll(system: System, order: readonly string[]): Promise<void> {
   for (const machine of order) {
     await system.stop(machine);
     await system.start(machine);
+    if (PROVIDERS.includes(machine)) await system.untilEveryNodeHas(machine);
   }
 }
 

@@ -206,7 +206,10 @@ export class System implements Disposable {
     for (const tier of this.tiers) {
       // A stream would move, with a gap, while a joining node takes its share or first reaches a static provider.
       if (tier.includes('clients')) await this.untilPlantIsReached().then(() => this.untilClusterHasFormed());
-      await Promise.all(tier.map((machine) => this.start(machine, release)));
+      // Nodes of 1.5.0 that start together can lose the budgets of their sources.
+      const isStaggered = release !== undefined && tier === this.deployment.dispatchers;
+      for (const group of isStaggered ? [tier.slice(0, 1), tier.slice(1)] : [tier])
+        await Promise.all(group.map((machine) => this.start(machine, release)));
     }
   }
 
@@ -218,6 +221,19 @@ export class System implements Disposable {
       };
       await until(isReached, `${dispatcher} has reached the plant`, START_LIMIT_MS);
     }
+  }
+
+  /** A provider has started once it has one session, and streams would move away from the nodes that it has not reached. */
+  async untilEveryNodeHas(provider: string): Promise<void> {
+    const { home, dispatchers } = this.deployment;
+    if (home === undefined) return;
+    const name = `node-${this.processes(provider)[0]!.pid}`;
+    const isEverywhere = async () => {
+      const { items } = JSON.parse(await this.api(dispatchers[0]!, 'providers'));
+      const sessions = (items as { name: string; up: boolean }[]).filter((each) => each.name === name && each.up);
+      return sessions.length >= dispatchers.length;
+    };
+    await until(isEverywhere, `${provider} has reached every node`, START_LIMIT_MS);
   }
 
   private async untilClusterHasFormed(): Promise<void> {
