@@ -90,7 +90,7 @@ function checkKeys(problems: Problems, at: Path, given: Dictionary, kind: Source
   for (const key of Object.keys(given)) {
     const owners = kinds.filter((each) => Object.hasOwn(each[level]?.options ?? {}, key));
     if (owners.length === 0 || owners.includes(kind)) continue;
-    const advice = Object.hasOwn(snapshotOptions, key) ? '; a feed has it in "messages"' : '';
+    const advice = key === 'when' || Object.hasOwn(snapshotOptions, key) ? '; a feed has it in "messages"' : '';
     problems.report(
       [...at, key],
       `this option applies only to ${listed(owners.map(({ title }) => title))}${advice}`,

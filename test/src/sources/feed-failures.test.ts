@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { eventParser } from '../../../dispatcher/dist/sources/process/feed/message-parser.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { until } from '../support/wait.js';
 import { type Observed, observe, startApi, startSources, stringParams } from './harness.js';
@@ -114,7 +113,7 @@ test('an event ID that the server keeps rejecting is given up with a gap, but su
   });
   const services = ['/gone', '/outage'].map((path, at) => ({
     code: at + 1,
-    source: { name: 'api', path, stream: 'sse' },
+    source: { name: 'api', path, stream: 'sse', resumes: true },
   }));
   const { client } = await startSources(t, { api: { http: api.url, budget } }, services);
   const streams = [observe(client, 1), observe(client, 2)];
@@ -126,18 +125,6 @@ test('an event ID that the server keeps rejecting is given up with a gap, but su
       ['"1"', 0],
     ],
   );
-});
-
-test('an event without data sets the ID', () => {
-  const parser = eventParser(1000, () => {});
-  const idsOf = (text: string) => parser.push(Buffer.from(text)).map(({ id }) => id);
-  assert.deepEqual(['id: 1\n\n', 'id: 2\ndata: a\n\n', ': ping\n\nid:', ' 3\r\n\r\n', 'id: 4\n'].map(idsOf), [
-    ['1'],
-    ['2'],
-    [],
-    ['3'],
-    [],
-  ]);
 });
 
 test('an error event affects only the topic that it names', async (t) => {

@@ -76,7 +76,7 @@ for (const [name, source] of Object.entries(SOURCES)) {
 }
 
 test('the rows of an event stream that resumes stay live', async () => {
-  const { feed, view } = await withRows({ source: SOURCES['an event stream'] }, CENTRE, '7');
+  const { feed, view } = await withRows({ source: { ...SOURCES['an event stream'], resumes: true } }, CENTRE, '7');
   await feed.reconnect();
   assert.equal(view(), 'live a,road b,depot');
 });

@@ -39,11 +39,18 @@ export class FeedSystem {
   starts = 0;
   private running!: { readonly runner: SourceRunner; readonly connection: Connection };
 
-  private constructor(private readonly service: object) {}
+  private constructor(
+    private readonly service: object,
+    private readonly sources: object,
+  ) {}
 
-  /** @param options The options of the service, which reads an event stream unless they have a `source`. */
-  static async start(options: object): Promise<FeedSystem> {
-    const feed = new FeedSystem({ code: CODE, source: FEEDS['an event stream'], ...options });
+  /**
+   * @param options The options of the service, which reads an event stream unless they have a `source`.
+   * @param shared Further options of the entries of `sources`.
+   */
+  static async start(options: object, shared: object = {}): Promise<FeedSystem> {
+    const entries = { api: { ...sources.api, ...shared }, socket: { ...sources.socket, ...shared } };
+    const feed = new FeedSystem({ code: CODE, source: FEEDS['an event stream'], ...options }, entries);
     await feed.startDispatcher();
     await feed.system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }]);
     await feed.startRunner();
@@ -83,7 +90,7 @@ export class FeedSystem {
   }
 
   private async startDispatcher(): Promise<void> {
-    await this.system.start(CENTRE, [{ ...this.service, providers: 'dynamic' }], { sources });
+    await this.system.start(CENTRE, [{ ...this.service, providers: 'dynamic' }], { sources: this.sources });
   }
 
   private async startRunner(): Promise<void> {
@@ -92,7 +99,7 @@ export class FeedSystem {
     const provider = new Provider();
     provider.attach(connection);
     const runner = new SourceRunner(provider, silentLog, { clock, timers, io: this.io() });
-    runner.update(configure([this.service], { sources }).sources!);
+    runner.update(configure([this.service], { sources: this.sources }).sources!);
     this.running = { runner, connection };
     await this.advance(30_000);
   }

@@ -43,7 +43,8 @@ for (const [name, source] of Object.entries(FEEDS)) {
 }
 
 test('the value of an event stream that resumes is live after a reconnection', async () => {
-  const { feed, first, lines } = await withValue({ keep: 'last' }, CENTRE, '7');
+  const source = { ...FEEDS['an event stream'], resumes: true };
+  const { feed, first, lines } = await withValue({ keep: 'last', source }, CENTRE, '7');
   await feed.reconnect();
   assert.deepEqual([first.state, lines.includes('gap 0 source')], ['live', false], `${lines}`);
 });

@@ -32,6 +32,7 @@ test('event streams resume, share a connection, report losses and complete', asy
     name: 'api',
     path: '/numbered',
     stream: 'sse',
+    resumes: true,
     topic: '{id}',
     messages: { topic: '/t', body: '/n' },
   };

@@ -5,35 +5,58 @@ import { eventParser } from '../../../dispatcher/dist/sources/process/feed/messa
 import { nodeTransport } from '../../../dispatcher/dist/sources/process/network/transport.js';
 import { until } from '../support/wait.js';
 import { observe, startApi, startSources, tableOf } from './harness.js';
-import { SimulatedApi } from './simulated-api.js';
+import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
 
 const headers = { 'content-type': 'text/event-stream' };
 const eventsOf = (...ids: unknown[]) => ids.map((id) => `id: ${id}\ndata: {"id":"${id}"}\n\n`).join('');
 
 /** Reads the responses of an event stream, after which the server answers 204. */
-async function read(service: object, bodies: string[], budget = '100/1s') {
+async function read(service: object, bodies: (string | SimulatedAnswer)[], budget = '100/1s') {
   const api = new SimulatedApi({ budget }, { stream: 'sse', ...service });
-  api.answer = () => (bodies.length > 0 ? { headers, body: bodies.shift()! } : { status: 204 });
+  api.answer = () => {
+    const body = bodies.shift() ?? { status: 204 };
+    return typeof body === 'string' ? { headers, body } : body;
+  };
   const { events } = api.subscribe(1);
   for (let second = 0; second < 20; second++) {
     await api.run(1);
     await new Promise(setImmediate);
   }
-  const hints = api.warnings.filter((warning) => /"resumes"/.test(Object(warning).advice));
-  return { api, events, gaps: events.filter((event) => event === 'gap').length, hints: hints.length };
+  return { api, events, gaps: events.filter((event) => event === 'gap').length };
 }
 
-test('an event ID that repeats or counts backwards is a gap, unless the server is declared to resume', async () => {
-  for (const [first, second, count] of [
-    [eventsOf(8, 9, 10), eventsOf(2, 3), 1],
-    [eventsOf('a', 'b'), eventsOf('a', 'b'), 1],
-    [eventsOf(1), eventsOf(1), 1],
-    [eventsOf(9, 9), eventsOf(10, 10), 0],
-    [eventsOf('b'), `id: b\n\nid: b\ndata:\n\n${eventsOf('a')}`, 0],
+test('a reconnection sends the event ID, and is a gap unless the server is declared to resume', async () => {
+  for (const [service, count] of [
+    [{}, 1],
+    [{ resumes: true }, 0],
   ] as const) {
-    const { gaps, hints } = await read({}, [first, second]);
-    assert.deepEqual([gaps, hints], [count, count], second);
-    assert.equal((await read({ resumes: true }, [first, second])).gaps, 0);
+    const { api, gaps } = await read(service, [eventsOf(1, 2), eventsOf(5)]);
+    assert.deepEqual([gaps, api.requests[1]!.headers['last-event-id']], [count, '2']);
+  }
+});
+
+test('a table sends its event ID only to a server that is declared to resume', async () => {
+  for (const messages of [{ key: '/id' }, { key: '/id', removed: { '/gone': true } }]) {
+    for (const resumes of [undefined, true]) {
+      const { api } = await read({ messages, resumes }, [eventsOf(1, 2), eventsOf(5)]);
+      assert.equal(api.requests[1]!.headers['last-event-id'], resumes && '2');
+    }
+  }
+});
+
+test('a response that states that it is not the stream is data only by a rule', async () => {
+  for (const [stream, status, type, problem] of [
+    ['lines', 200, 'text/html; charset=utf-8', 'the response is an HTML page'],
+    ['lines', 202, 'application/json', 'the source answered 202'],
+    ['lines', 206, 'application/x-ndjson', 'the source answered 206'],
+    ['sse', 200, 'text/plain', 'the response is not an event stream'],
+    ['sse', 202, 'text/event-stream', 'the source answered 202'],
+  ] as const) {
+    const answer = { status, headers: { 'content-type': type }, body: stream === 'sse' ? 'data: 5\n\n' : '5\n' };
+    const firstOf = async (service: object) => (await read({ stream, ...service }, [answer])).events[0]!;
+    assert.match(await firstOf({}), new RegExp(`^stale: api: ${problem}; .*"then": "data"`));
+    assert.equal(await firstOf({ errors: [JSON.parse(`{"status":${status},"then":"data"}`)] }), '5');
+    if (status === 202) assert.equal(await firstOf({ once: true }), '5');
   }
 });
 
@@ -42,7 +65,7 @@ test('a server that does not resume gets no ID, and every reconnection is a gap'
   assert.deepEqual([gaps, api.requests.some((request) => 'last-event-id' in request.headers)], [2, false]);
 });
 
-test('only a declaration makes a new snapshot remove rows', async (t) => {
+test('a new response or a declared start replaces the rows of a table', async (t) => {
   const api = await startApi(t, ({ url }, response) => {
     response.writeHead(200, headers);
     if (api.requests.filter((each) => each.url === url).length === 1) response.end(eventsOf(1, 2));
@@ -58,11 +81,11 @@ test('only a declaration makes a new snapshot remove rows', async (t) => {
     { code: 3, source: { command, env: { TEXT: lines.join('\n') }, ...messages, ...marked } },
   ]);
   const streams = [1, 2, 3].map((code) => observe(client, code));
-  await until(() => streams.slice(1).every(({ texts }) => texts.includes('-2')), 'the row is removed');
+  await until(() => streams.every(({ texts }) => texts.includes('-2')), 'the row is removed');
   assert.deepEqual(
     streams.map((seen) => [Object.keys(tableOf(seen)).join(), seen.gaps]),
     [
-      ['1,2', 1],
+      ['1', 1],
       ['1', 1],
       ['1', 1],
     ],
@@ -87,10 +110,14 @@ test('the reason of an event stream names a 204 and a wait for the budget', asyn
   assert.match((await read({}, [eventsOf(1)], '2/1d')).events.at(-1)!, /waits for the budget/);
 });
 
-test('CR ends a line at once, and LF in the next chunk ends no second one', () => {
-  const parser = eventParser(1000, () => {});
-  const dataOf = (text: string) => parser.push(Buffer.from(text)).map(({ data }) => String(data));
-  assert.deepEqual(['data: a\r\r', 'data: b\r', '\ndata: c\r\n\r', '\n'].map(dataOf), [['a'], [], ['b\nc'], []]);
+test('events are read wherever the chunks end, with LF or CRLF', () => {
+  const text = 'id: 4\ndata: a\n\n: comment\r\nid: 6\r\ndata: b\r\ndata: c\r\n\r\n\ndata: d\n\n';
+  for (let size = 1; size <= text.length; size++) {
+    const parser = eventParser(1000, () => {});
+    const chunks = text.match(new RegExp(`[^]{1,${size}}`, 'g'))!;
+    const messages = chunks.flatMap((chunk) => parser.push(Buffer.from(chunk)));
+    assert.equal(messages.map(({ id = '', data }) => `${id}${data}`).join(), '4a,6b\nc,d', `chunks of ${size}`);
+  }
 });
 
 test('an event ID outside Latin-1 is sent as UTF-8', async (t) => {

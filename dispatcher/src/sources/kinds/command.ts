@@ -1,10 +1,12 @@
 import { list } from '../../options/containers.js';
 import { duration, integer, string } from '../../options/values.js';
 import type { ServiceOf, SourceKind } from './kind.js';
-import { checkSnapshots, snapshotOptions, stateOptions } from './selection.js';
+import { checkSnapshots, keepalives, snapshotOptions, stateOptions, when } from './selection.js';
 import { secretStrings } from './values.js';
 
 export const COMMAND_TIMEOUT = '1m';
+
+const lineOptions = { when, keepalives, ...snapshotOptions };
 
 const options = {
   command: list(
@@ -23,7 +25,7 @@ const options = {
   ).default(100),
   ...stateOptions,
   silence: duration('Time without output after which a command without `every` is stale and is restarted.'),
-  ...snapshotOptions,
+  ...lineOptions,
   timeout: duration('Time after which a command with `every` is stopped.').with({ default: COMMAND_TIMEOUT }),
 };
 
@@ -46,7 +48,7 @@ export const command = {
       else if ((given.each === undefined) !== (given.key === undefined))
         problems.report(at, 'set "each" and "key" together');
       checkSnapshots(problems, at, given, {});
-      for (const name of Object.keys(snapshotOptions)) {
+      for (const name of Object.keys(lineOptions)) {
         if (given.every !== undefined && name in given)
           problems.report([...at, name], 'cannot be combined with "every"', 'key');
       }
@@ -57,7 +59,7 @@ export const command = {
 } satisfies SourceKind;
 
 /** Whether the lines of a command without `every` are JSON messages from which items are selected. */
-export const selectsItems = ({ each, where, key, body }: CommandServiceDefinition): boolean =>
-  (each ?? where ?? key ?? body) !== undefined;
+export const selectsItems = ({ when, each, where, key, body }: CommandServiceDefinition): boolean =>
+  (when ?? each ?? where ?? key ?? body) !== undefined;
 
 export type CommandServiceDefinition = ServiceOf<typeof command>;

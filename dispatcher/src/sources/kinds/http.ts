@@ -7,7 +7,7 @@ import { bodyFormatOf } from './body-format.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import { checkRules, serviceErrors } from './errors.js';
 import type { Later, ServiceOf, SourceKind } from './kind.js';
-import { checkSnapshots, feedOptions, locations, MAX_SAVED_AGE, stateOptions } from './selection.js';
+import { checkSnapshots, feedOptions, keepalives, locations, MAX_SAVED_AGE, stateOptions } from './selection.js';
 import { pointer } from './values.js';
 
 export const DEFAULT_MAX_PAGES = 100;
@@ -37,6 +37,7 @@ const sourceOptions = {
     100_000,
     'Maximum number of open event streams. Further requests fail with `LIMIT_EXCEEDED`.',
   ).default(100),
+  keepalives,
   earlierDate: choice(
     ['ignore', 'fetch'],
     'The reaction to a [304 with an earlier `Last-Modified`](source-reference.md#restored-files): `"ignore"` keeps the known version, and `"fetch"` takes the earlier one.',
@@ -93,8 +94,8 @@ const serviceOptions = {
     'Reads the response as server-sent events (`"sse"`) or JSON lines (`"lines"`) instead of polling.',
   ),
   resumes: flag(
-    'Whether the server [continues after `Last-Event-ID`](sources.md#recipe-server-sent-events). With `false`, every reconnection is a gap, and replaces the rows of a table.',
-  ).having({ defaultText: 'assumed until an ID repeats' }),
+    'Whether the server [continues after `Last-Event-ID`](sources.md#recipe-server-sent-events). Otherwise every reconnection is a gap, and a table is loaded again. With `false`, the ID is never sent.',
+  ).having({ defaultText: 'not assumed' }),
   until: nonEmpty('a string', 'The text of the message that completes an event stream, such as `"[DONE]"`.'),
   ...feedOptions,
 };

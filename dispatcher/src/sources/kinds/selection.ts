@@ -23,7 +23,7 @@ export const locations = (text: string) =>
 
 const itemOptions = {
   each: pointer('Location of the items, with `*` for every element of an array or member of an object.'),
-  where: match('Values that an item must have, by pointer. Other items are ignored.'),
+  where: match('Values that an item must have, by pointer. A row that changes and fails this test leaves its table.'),
   key: locations('Location of the key in each item, or a list of locations for a compound key.'),
   removed: match('Values that mark an item as removed, by pointer.'),
 };
@@ -59,6 +59,25 @@ export const snapshotOptions = {
   ).having({ defaultText: '`"3s"`' }),
 };
 
+export const DEFAULT_KEEPALIVES: readonly string[] = [
+  'ping',
+  'pong',
+  'heartbeat',
+  'heart_beat',
+  'keepalive',
+  'keep-alive',
+  'keep_alive',
+  '{}',
+];
+
+export const keepalives = list(
+  'a list of strings',
+  'The texts that a feed sends as [keepalives](source-reference.md#keepalives) or confirmations, and that are no lost data.',
+  nonEmpty('a string', 'The text of a whole message, in any case.'),
+).having({ defaultText: '`ping`, `pong` and similar' });
+
+export const when = match('Values that a message must have, by pointer. Other messages are ignored.');
+
 /** Whether the options of a feed declare a table, from which keys can be removed. */
 export const declaresTable = ({
   removed,
@@ -85,7 +104,7 @@ export const feedOptions = {
   }),
   messages: section('How to find the data of this service in the messages of a feed.', {
     event: nonEmpty('a string', 'Name of the server-sent events to read. Default: all.'),
-    when: match('Values that a message must have, by pointer.'),
+    when,
     ...itemOptions,
     topic: locations('Location of the topic in each item. The values of a list of locations are joined with `:`.'),
     body: location('The part of each item that subscribers receive. Default: all of it.'),

@@ -4,7 +4,7 @@ import type { ValueOf } from '../../options/option.js';
 import { duration, integer, nonEmpty, plain } from '../../options/values.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import type { ServiceOf, SourceKind } from './kind.js';
-import { checkSnapshots, feedOptions } from './selection.js';
+import { checkSnapshots, feedOptions, keepalives } from './selection.js';
 import { match } from './values.js';
 
 /** Minimum length of a string in a login message that is treated as a secret. Shorter strings are usually keywords. */
@@ -29,6 +29,7 @@ const sourceOptions = {
   ping: message('The keepalive message, as JSON or a string. It is sent every third of `silence`.').having({
     defaultText: 'a ping frame',
   }),
+  keepalives,
   protocols: list('a list of strings', 'WebSocket subprotocols to offer.', nonEmpty('a string', 'A subprotocol.')),
   topicSilence: duration('Time without a message for a topic after which the topic is stale and is subscribed again.'),
   sendEvery: duration('Minimum time between two messages on a connection, including pings and pongs.').default('250ms'),

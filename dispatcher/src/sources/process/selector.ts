@@ -28,6 +28,8 @@ export interface Item {
   readonly body: string | undefined;
   /** Whether a module has marked the item as one of a table, from which it can also be removed. */
   readonly isRow?: boolean;
+  /** Whether a feed's item fails `where`. It has no body, and only removes its key from a table that has it. */
+  readonly isExcluded?: true;
 }
 
 /** An item that cannot be delivered. `problem` says what to change. */
@@ -66,6 +68,7 @@ const locators = (pointers: Pointers | undefined) => [pointers ?? []].flat().map
 export class Selector {
   private readonly matches: (message: unknown) => boolean;
   private readonly each: Pointer;
+  private readonly isRelevant: (item: unknown) => boolean;
   private readonly isWanted: (item: unknown) => boolean;
   private readonly isRemoved: ((item: unknown) => boolean) | undefined;
   private readonly topic: Locator[];
@@ -76,10 +79,14 @@ export class Selector {
   /** Whether the item is the whole message, which then keeps its text. */
   private readonly isWhole: boolean;
 
-  /** @param needsKey Whether an item without a key is a misfit. Otherwise its key is empty. */
+  /**
+   * @param needsKey Whether an item without a key is a misfit. Otherwise its key is empty.
+   * @param isFeed Whether the documents are changes, so that an item which fails `where` cannot simply be omitted.
+   */
   constructor(
     readonly selection: Selection,
     private readonly needsKey = false,
+    private readonly isFeed = false,
   ) {
     const { when = {}, each = '', where, removed } = selection;
     // A condition inside the items applies to each of them.
@@ -87,10 +94,10 @@ export class Selector {
     const inside = Object.entries(when).filter(isInside);
     this.matches = compileMatch(Object.fromEntries(Object.entries(when).filter((test) => !isInside(test))));
     this.each = new Pointer(each);
-    this.isWanted = compileMatch({
-      ...Object.fromEntries(inside.map(([pointer, value]) => [pointer.slice(each.length), value])),
-      ...where,
-    });
+    this.isRelevant = compileMatch(
+      Object.fromEntries(inside.map(([pointer, value]) => [pointer.slice(each.length), value])),
+    );
+    this.isWanted = compileMatch(where);
     this.isRemoved = removed && compileMatch(removed);
     this.topic = locators(selection.topic);
     this.key = locators(selection.key);
@@ -110,10 +117,14 @@ export class Selector {
     if (members === undefined) return undefined;
     const items: (Item | Misfit)[] = [];
     for (const member of members) {
-      if (!this.isWanted(member.value)) continue;
+      if (!this.isRelevant(member.value)) continue;
+      const isWanted = this.isWanted(member.value);
+      const excluded = isWanted || !this.isFeed ? '' : this.keyOf(member, root);
+      if (!isWanted && excluded === '') continue;
       const topic = this.topicOf(member, root);
-      if (topic === undefined && this.topic.length > 0) continue;
-      if (topic === undefined || hasTopic?.(topic) !== false) items.push(this.itemOf(topic, member, root, document));
+      if (topic === undefined ? this.topic.length > 0 : hasTopic?.(topic) === false) continue;
+      if (isWanted) items.push(this.itemOf(topic, member, root, document));
+      else items.push({ topic, key: excluded, body: undefined, isExcluded: true });
     }
     return items;
   }
@@ -122,19 +133,7 @@ export class Selector {
   excludes(document: Document): boolean {
     if (this.selection.where === undefined || !this.matches(document.value)) return false;
     const members = this.membersOf(document);
-    return members.length > 0 && !members.some(({ value }) => this.isWanted(value));
-  }
-
-  /** Returns the removals that `where` excludes. Without topics, their topic is the empty string. */
-  excludedRemovals(document: Document): { readonly topic: string; readonly key: string }[] {
-    if (this.isRemoved === undefined || this.selection.where === undefined || !this.matches(document.value)) return [];
-    const isExcluded = ({ value }: Member) => this.isRemoved!(value) && !this.isWanted(value);
-    if (!this.membersOf(document).some(isExcluded)) return [];
-    const root = this.isWhole ? document.value : document.exact;
-    return this.each
-      .all(root)!
-      .filter(isExcluded)
-      .map((member) => ({ topic: this.topicOf(member, root) ?? '', key: this.keyOf(member, root) }));
+    return members.length > 0 && !members.some(({ value }) => this.isRelevant(value) && this.isWanted(value));
   }
 
   /** Returns the elements or members at `each`, before any condition is applied. */
@@ -208,10 +207,10 @@ export function traceItems({ trace }: SourceContext, items: readonly (Item | Mis
   for (const item of items ?? []) {
     const topic = item.topic === undefined ? '' : `topic ${JSON.stringify(item.topic)}, `;
     if ('problem' in item) trace('selected', `${topic}${item.problem}`);
-    else
-      trace(
-        'selected',
-        `${topic}key ${JSON.stringify(item.key)}, ${item.body === undefined ? 'removed' : `body ${item.body}`}`,
-      );
+    else {
+      const removal = item.isExcluded ? 'fails "where"' : 'removed';
+      const change = item.body === undefined ? removal : `body ${item.body}`;
+      trace('selected', `${topic}key ${JSON.stringify(item.key)}, ${change}`);
+    }
   }
 }

@@ -69,14 +69,15 @@ function endpointOf(scenario: Scenario, { hasNewKey, hasNewLimit }: Settings): o
   };
 }
 
-function sourceOf({ kind, isTable }: Scenario, { isNarrow, hasNewKey }: Settings): object {
+function sourceOf({ kind, isTable, hasIds }: Scenario, { isNarrow, hasNewKey }: Settings): object {
   const body = isNarrow ? '/data/shown' : '/data';
   const polled = { every: `${EVERY}ms`, body, ...(isTable && { each: '/items/*', key: '/id' }) };
-  const where = { '/type': ['row', 'removal'] };
+  const when = { '/type': ['row', 'removal'] };
   const items = { body, ...(isTable && { key: '/id', removed: { '/type': 'removal' } }) };
-  const messages = { when: where, ...items };
+  const messages = { when, ...items };
   const topics = { topic: '{topic}', messages: { ...messages, topic: '/topic' } };
   const command = { command: ['upstream', '--', '{topic}'], env: { KEY: hasNewKey ? 'second-key' : 'first-key' } };
+  const resumes = hasIds && { resumes: true };
   const own = { name: 'upstream', path: '/data?topics={topic}' };
   switch (kind) {
     case 'value':
@@ -91,15 +92,15 @@ function sourceOf({ kind, isTable }: Scenario, { isNarrow, hasNewKey }: Settings
     case 'once':
       return { ...own, path: `${own.path}&call={call}`, post: { paid: true }, once: true, body };
     case 'sse-topics':
-      return { ...own, path: '/data', stream: 'sse', ...topics };
+      return { ...own, path: '/data', stream: 'sse', ...resumes, ...topics };
     case 'websocket':
       return { name: own.name, subscribe: { add: '{$topics}' }, unsubscribe: { drop: '{$topics}' }, ...topics };
     case 'polled-command':
       return { ...command, ...polled, ...(isTable && { each: '/*' }), timeout: `${TIMEOUT}ms` };
     case 'streaming-command':
-      return { ...command, where, ...items, silence: `${SILENCE}ms` };
+      return { ...command, when, ...items, silence: `${SILENCE}ms` };
     default:
-      return { ...own, stream: kind === 'lines' ? 'lines' : 'sse', messages };
+      return { ...own, stream: kind === 'lines' ? 'lines' : 'sse', ...resumes, messages };
   }
 }
 

@@ -50,14 +50,16 @@ export class CommandFeed implements FeedReader {
     first?: Run,
   ) {
     this.first = first;
-    this.startsSnapshot = service.snapshotStart && compileMatch(service.snapshotStart);
+    const [isStart, matches] = [compileMatch(service.snapshotStart), compileMatch(service.when)];
+    this.startsSnapshot = service.snapshotStart && ((line) => isStart(line) && matches(line));
     if (selectsItems(service)) {
+      const { code, retention, loadWait } = service;
       const topics = new Topics(
-        { code: service.code, messages: service, retention: service.retention!, isStartOptional: true },
-        parts,
-        '"each" or "where"',
+        { code, messages: service, retention: retention!, loadWait, isStartOptional: true },
+        { ...parts, keepalives: service.keepalives },
+        '"when", "each" or "where"',
       );
-      this.selection = { selector: new Selector(service, maxKeysOf(service) > 0), topics };
+      this.selection = { selector: new Selector(service, maxKeysOf(service) > 0, true), topics };
       topics.add('', outlet);
     } else this.awaitLines();
     // A command that is started again has the whole wait to print a value, before it counts as silent.
@@ -166,7 +168,7 @@ export class CommandFeed implements FeedReader {
     context.trace?.('received', textOf(line) ?? `${line.length} bytes`);
     const { selector, topics } = selection;
     const document = parseDocument(line);
-    if (document === undefined && isKeepalive(textOf(line))) return undefined;
+    if (document === undefined && isKeepalive(textOf(line), this.service.keepalives)) return undefined;
     const items = document ? selector.select(document) : [TEXT_LINE];
     traceItems(context, items);
     if (document === undefined) topics.deliver(items!);

@@ -1,12 +1,15 @@
+import { DEFAULT_KEEPALIVES } from '../../kinds/selection.js';
+
 /** Matches the name or value by which feeds mark keepalives and the confirmations of a subscription. */
 const MARK =
   /["_:.-](p[io]ng|heart_?beat|keep[_-]?alive|(un)?subscribed?|subscriptions|subscription_?(succeeded|status))"/i;
 
 /** Whether a message that nothing selects is usual on a quiet feed, and so no sign that the options are wrong. */
-export const isHousekeeping = (text: string): boolean => text.length <= 2 || MARK.test(text);
+export const isHousekeeping = (text: string, keepalives: readonly string[] | undefined): boolean =>
+  text.length <= 2 || MARK.test(text) || isKeepalive(text, keepalives);
 
-/** Matches a blank message, an empty object, or one of the words of `MARK` for a keepalive. */
-const KEEPALIVE = /^(p[io]ng|heart_?beat|keep[_-]?alive|\{\})?\s*$/i;
-
-/** Whether a message that cannot be delivered is a keepalive, and so no lost data. This holds for every kind of feed. */
-export const isKeepalive = (text: string | undefined): boolean => text !== undefined && KEEPALIVE.test(text);
+/** Whether a message that cannot be delivered is blank or one of the feed's `keepalives`, and so no lost data. */
+export function isKeepalive(text: string | undefined, keepalives = DEFAULT_KEEPALIVES): boolean {
+  const normalized = text?.trim().toLowerCase();
+  return normalized === '' || keepalives.some((each) => each.trim().toLowerCase() === normalized);
+}

@@ -40,8 +40,10 @@ export class InitialKeys {
   private readonly missing = new Set<string>();
   /** Whether subscribers have keys from another runner. */
   private hasUnknownKeys = false;
-  /** The sizes of `missing` and `seen` when the wait was last extended. */
-  private progress = { missing: 0, seen: 0 };
+  /** Number of keys in `seen` that are no deletions. */
+  private rows = 0;
+  /** The size of `missing` and the number of rows when these last extended the wait. */
+  private progress = { missing: 0, rows: 0 };
   private firstAt: number | undefined = undefined;
   private readonly quiet: Timeout;
   private readonly deadline: Timeout;
@@ -78,20 +80,23 @@ export class InitialKeys {
   expect(keys: readonly string[] | undefined): void {
     this.hasUnknownKeys ||= keys === undefined;
     for (const key of keys ?? []) if (!this.seen.has(key)) this.missing.add(key);
-    this.progress = { missing: this.missing.size, seen: this.seen.size };
+    this.progress = { missing: this.missing.size, rows: this.rows };
   }
 
-  add(key: string): void {
+  /** A deletion of a key that has not been sent extends the wait, because a feed may replay these before its rows. */
+  add(key: string, isRemoval = false): void {
     const { seen, missing, progress } = this;
     if (seen.has(key)) return;
     seen.add(key);
+    if (!isRemoval) this.rows++;
     const now = this.context.clock.now();
     const hasReturned = missing.delete(key) && missing.size <= (1 - RETURNED_SHARE) * progress.missing;
-    if (this.firstAt === undefined || hasReturned || (this.hasUnknownKeys && seen.size >= GROWTH * progress.seen)) {
-      this.firstAt ??= now;
-      this.progress = { missing: missing.size, seen: seen.size };
+    const hasGrown = this.hasUnknownKeys && this.rows >= GROWTH * progress.rows;
+    const isProgress = this.firstAt === undefined || hasReturned || hasGrown;
+    if (isProgress) this.progress = { missing: missing.size, rows: this.rows };
+    this.firstAt ??= now;
+    if (isProgress || isRemoval)
       this.deadline.start(Math.min(this.allWithin, this.firstAt + Math.max(SNAPSHOT_WITHIN, this.allWithin) - now));
-    }
     this.quiet.start(QUIET);
   }
 

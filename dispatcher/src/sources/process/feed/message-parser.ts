@@ -2,9 +2,9 @@ import { createParser } from 'eventsource-parser';
 import { LineSplitter } from '../command/lines.js';
 import { SourceError } from '../source.js';
 
-/** One event or line. An event can consist of an ID alone. */
+/** One event or line. */
 export interface StreamMessage {
-  readonly data?: Uint8Array;
+  readonly data: Uint8Array;
   readonly event?: string | undefined;
   readonly id?: string | undefined;
 }
@@ -17,18 +17,11 @@ export interface MessageParser {
   end(): StreamMessage[];
 }
 
-/** Matches an event that has no data, which the library does not report. */
-const WITHOUT_DATA = /(?<=\n\n)(?:(?:id|event|retry)?:[^\n]*\n)+\n/g;
-/** Number of characters before a chunk in which the start of such an event is recognized. */
-const TAIL = 512;
-
 const tooLong = (maxBytes: number) => new SourceError(`a message exceeds ${maxBytes} bytes`);
 
 export function eventParser(maxBytes: number, onRetry: (ms: number) => void): MessageParser {
   const events: StreamMessage[] = [];
   const decoder = new TextDecoder();
-  let tail = '\n\n';
-  let endsInCr = false;
   const parser = createParser({
     maxBufferSize: maxBytes,
     onEvent: ({ data, event, id }) => events.push({ data: Buffer.from(data), event, id }),
@@ -39,21 +32,7 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   });
   return {
     push(chunk) {
-      const raw = decoder.decode(chunk, { stream: true });
-      // The library would hold a final CR back until it knows whether LF follows, although CR alone ends a line.
-      const text = (endsInCr && raw[0] === '\n' ? raw.slice(1) : raw).replaceAll(/\r\n?/g, '\n');
-      if (raw !== '') endsInCr = raw.endsWith('\r');
-      const input = tail + text;
-      let fed = tail.length;
-      for (const { 0: event, index } of input.matchAll(WITHOUT_DATA)) {
-        const id = [...event.matchAll(/^id: ?(.*)/gm)].at(-1)?.[1];
-        if (id === undefined || index + event.length <= fed) continue;
-        parser.feed(input.slice(fed, index + event.length));
-        fed = index + event.length;
-        events.push({ id });
-      }
-      parser.feed(input.slice(fed));
-      tail = input.slice(-TAIL);
+      parser.feed(decoder.decode(chunk, { stream: true }));
       return events.splice(0);
     },
     end: () => [],

@@ -48,13 +48,15 @@ export class Snapshots implements SeenSnapshots {
     this.isStart = snapshotStart && compileMatch(snapshotStart);
   }
 
-  /** @param items What has been selected from the message, or undefined if it has no list. */
-  of(document: Document, items: Snapshot['items'] | undefined, selector: Selector): Snapshot | undefined {
+  /** @param selected What has been selected from the message, or undefined if it has no list. */
+  of(document: Document, selected: Snapshot['items'] | undefined, selector: Selector): Snapshot | undefined {
     const { value } = document;
-    this.hasHadItems ||= items !== undefined && items.length > 0;
+    this.hasHadItems ||= selected !== undefined && selected.length > 0;
     const isDeclaredWhole = this.isWhole?.(value) === true;
     const isStart = this.isStart?.(value) === true;
     if (!(isDeclaredWhole || isStart) || !this.matches(value)) return undefined;
+    // A snapshot removes the rows that it omits anyway, and its marker may be an item that `where` excludes.
+    const items = selected?.filter((item) => !('isExcluded' in item));
     const isWhole = isDeclaredWhole && items !== undefined;
     const rows = items?.filter((item): item is Item => !('problem' in item)) ?? [];
     // Neither an error nor unreadable items state that the table is empty.

@@ -11,15 +11,13 @@ export const ENTRY_BYTES = 100;
 
 const WAITING = 'waiting for the current values';
 
-const EXCLUDED_REMOVAL =
-  'an item matches "removed" for a row of the table, but fails "where", so the row stays; let "where" pass the deletions, or replace it with a "not" condition in "removed"';
-
 /** What the feeds of one source share. */
 export interface FeedParts {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
   /** The size of all messages that the source retains, in bytes. */
   readonly retained: { bytes: number };
+  readonly keepalives?: readonly string[] | undefined;
 }
 
 /** The options of a service that a feed of any kind reads. */
@@ -28,7 +26,7 @@ export interface FeedService {
   readonly topic?: string | undefined;
   readonly messages?: Selection | undefined;
   readonly retention: Retention;
-  readonly loadWait?: number;
+  readonly loadWait?: number | undefined;
   /** Whether the first rows are a snapshot even without `snapshotStart`, as those of a command are. */
   readonly isStartOptional?: boolean;
 }
@@ -172,21 +170,36 @@ export class TopicState {
     }
   }
 
-  deliver({ key, body, isRow }: Item): void {
+  deliver({ key, body, isRow, isExcluded }: Item): void {
+    if (isExcluded) {
+      this.exclude(key);
+      return;
+    }
     if ((body === undefined || isRow) && !this.isTable) this.becomeTable();
     if (this.phase === 'closed') this.setProblem(undefined);
     if (key !== '' && this.snapshotWait?.state === 'started') this.endSnapshotWait();
     // A message without a key, such as a heartbeat or an error, is no part of a table's snapshot.
-    if (key !== '' || !this.isTable) this.received(key);
+    if (key !== '' || !this.isTable) this.received(key, body === undefined);
     this.retain(key, body);
     if (this.needsRenewal && !this.isTable && this.service.retention.keep === 'last') this.needsRenewal = false;
     this.isBehind = false;
     for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body);
   }
 
-  /** Only the user knows whether such an item is the row, or another one with the same key. */
-  removalExcluded(key: string): void {
-    if (this.values.has(key)) this.parts.statistics.advise(EXCLUDED_REMOVAL, this.service.code);
+  /** Removes a row that fails `where`. Streams that never had the row get no tombstone, which would reveal its key. */
+  private exclude(key: string): void {
+    const { service, isTable } = this;
+    if (!isTable && maxKeysOf(service) === 0) return;
+    // No snapshot accounts for the rows that a feed of changes has sent through another runner.
+    const isUnlisted = !isTable && service.loadWait === 0;
+    const has = (outlet: Outlet) => this.values.has(key) || outlet.has(key) || (isUnlisted && outlet.isInherited);
+    const holders = [...this.outlets].filter((outlet) => !this.held.has(outlet) && has(outlet));
+    if (holders.length > 0 && this.phase === 'closed') this.setProblem(undefined);
+    if (this.snapshotWait?.state === 'started') this.endSnapshotWait();
+    this.hasSnapshot = isTable;
+    if (isTable || this.initialKeys?.hasBegun) this.received(key, isTable);
+    this.retain(key, undefined);
+    for (const outlet of holders) outlet.event(key, undefined);
   }
 
   /** Notes an empty list, or the data of another topic of the same snapshot. Either shows that the table may be empty. */
@@ -238,14 +251,14 @@ export class TopicState {
     this.isLossy = false;
   }
 
-  private received(key: string): void {
+  private received(key: string, isRemoval = false): void {
     if (this.isSilent && this.phase === 'complete') {
       this.phase = 'loading';
       for (const { load } of this.outlets) load.begin();
       if (this.outlets.size > 0) this.awaitKeys();
     }
     this.isSilent = false;
-    this.initialKeys?.add(key);
+    this.initialKeys?.add(key, isRemoval);
   }
 
   private becomeTable(): void {

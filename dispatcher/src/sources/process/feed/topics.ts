@@ -123,7 +123,6 @@ export class Topics implements FeedOutput {
 
   /** Handles a JSON message, given the items that have been selected from it. */
   received(document: Document, items: readonly (Item | Misfit)[] | undefined, selector: Selector): void {
-    for (const { topic, key } of selector.excludedRemovals(document)) this.requested.get(topic)?.removalExcluded(key);
     const emptied = items?.length === 0 ? selector.topicOfEmptyList(document) : undefined;
     const snapshot = this.snapshots.of(document, items, selector);
     if (snapshot !== undefined) this.deliverSnapshot(snapshot, document.text);
@@ -134,17 +133,19 @@ export class Topics implements FeedOutput {
 
   /** Delivers the items of one message, which has the given text. */
   deliver(items: readonly (Item | Misfit)[], text = '...'): void {
-    const isSuspect = this.unmatched !== undefined && !isHousekeeping(text);
+    const { keepalives } = this.parts;
+    const isSuspect = this.unmatched !== undefined && !isHousekeeping(text, keepalives);
     if (items.length === 0 && isSuspect)
       this.missed(`${MAX_UNMATCHED} messages arrived, but ${this.selectedBy} selects nothing in them`);
     for (const item of items) {
       const name = this.service.topic === undefined ? undefined : item.topic;
       if ('problem' in item) {
-        if (!isKeepalive(text)) this.lose(item, name, isSuspect && this.unmatched !== undefined);
+        if (!isKeepalive(text, keepalives)) this.lose(item, name, isSuspect && this.unmatched !== undefined);
         continue;
       }
-      if (!this.isOpen) this.setProblem(undefined);
-      this.unmatched = undefined;
+      // An excluded item does not show that `body` fits the feed.
+      if (!item.isExcluded) this.unmatched = undefined;
+      if (!this.isOpen && this.unmatched === undefined) this.setProblem(undefined);
       if (name !== undefined && !this.hasItems) for (const state of this.requested.values()) state.snapshotBegan();
       this.hasItems = true;
       if (name === undefined) for (const state of this.requested.values()) state.deliver(item);

@@ -12,16 +12,12 @@ const UNRELATED = [401, 403, 407, 408, 429];
 
 const digestOf = (text: string) => createHash('sha256').update(text).digest('base64url').slice(0, 16);
 
-const isLower = (id: string, other: string): boolean =>
-  [id, other].every((each) => /^\d{1,40}$/.test(each)) && BigInt(id) < BigInt(other);
-
 interface Saved {
   readonly id: string;
   /** Unix time in ms. */
   readonly at: number;
   readonly startsWithValues: boolean;
   readonly selection?: string;
-  readonly firstId?: string;
 }
 
 /** The `Last-Event-ID` of one event stream, which outlives its connections and its process. */
@@ -29,12 +25,6 @@ export class EventPosition {
   id = '';
   /** Whether the server has sent events at once on a request without an ID, as it does to report current values. */
   startsWithValues = false;
-  /** A digest of the first ID of the latest response. A server that numbers each response sends it again. */
-  private firstId = '';
-  /** The ID with which the current response was requested, until its first ID has been compared with that. */
-  private requestedId: string | undefined = undefined;
-  /** Becomes `firstId` once its event is handled. Until then, a server that resumes sends it again too. */
-  private unhandledId: string | undefined = undefined;
   private rejections = 0;
   private failedId: string | undefined = undefined;
   private readonly name: string;
@@ -61,12 +51,11 @@ export class EventPosition {
   restore(needsValues: boolean): boolean {
     const text = this.saved?.get(this.name);
     if (text === undefined) return false;
-    const { id, at, startsWithValues, firstId = '', selection = this.selection } = JSON.parse(text) as Saved;
+    const { id, at, startsWithValues, selection = this.selection } = JSON.parse(text) as Saved;
     if (selection !== this.selection) return false;
     if (Date.now() - at > MAX_SAVED_AGE || (needsValues && startsWithValues)) return false;
     this.id = id;
     this.startsWithValues = startsWithValues;
-    this.firstId = firstId;
     return true;
   }
 
@@ -80,22 +69,6 @@ export class EventPosition {
     return this.rejections >= MAX_REJECTIONS ? '' : this.id;
   }
 
-  /** Notes that the server has accepted a request with this ID. */
-  opened(id: string): void {
-    this.requestedId = id;
-    if (id === '') this.advance('');
-  }
-
-  /** Returns true if this is the first ID of a response to `Last-Event-ID`, and repeats or counts backwards. */
-  startsOver(id: string, isKeepalive: boolean): boolean {
-    const { requestedId, firstId } = this;
-    // A keepalive may only confirm the position.
-    if (requestedId === undefined || id === '' || (isKeepalive && id === requestedId)) return false;
-    this.requestedId = undefined;
-    this.unhandledId = id;
-    return requestedId !== '' && (id === requestedId || digestOf(id) === firstId || isLower(id, requestedId));
-  }
-
   /** Notes a failure before the first event of a request with this ID. */
   failed(id: string, { action, status, isByRule }: Verdict): void {
     const isRejection = status === undefined ? isByRule : status >= 400 && status <= 500 && !UNRELATED.includes(status);
@@ -107,7 +80,6 @@ export class EventPosition {
   advance(id: string): void {
     // A header cannot contain control characters.
     if (/[^\t -~\u0080-\uffff]/.test(id)) return;
-    if (id === this.unhandledId) this.firstId = digestOf(id);
     this.id = id;
     this.rejections = 0;
     this.save();
@@ -124,7 +96,7 @@ export class EventPosition {
   save(): void {
     const { id, startsWithValues, saved, name } = this;
     const isSaved = id !== '' && id.length <= MAX_SAVED_ID;
-    const value: Saved = { id, at: Date.now(), startsWithValues, firstId: this.firstId, selection: this.selection };
+    const value: Saved = { id, at: Date.now(), startsWithValues, selection: this.selection };
     if (isSaved || saved?.get(name) !== undefined) saved?.set(name, isSaved ? JSON.stringify(value) : undefined);
   }
 }

@@ -27,8 +27,8 @@ const AT_ONCE = 500;
 /** Time that a stream without a value waits for one after its feed was resumed from a saved ID, in ms. */
 const VALUE_WITHIN = 3000;
 
-const NOT_RESUMED =
-  'an event ID has repeated or counted backwards after a reconnection; set "resumes": false if the server ignores Last-Event-ID, and otherwise true';
+const HTML = /^(text\/html|application\/xhtml\+xml)\b/i;
+const AS_DATA = 'if that is intended, add a rule with "then": "data" to "errors"';
 /** The standard ends a stream at this status, but servers also send it while they have nothing to say. */
 const NO_CONTENT = 'the source answered 204; to stop reconnecting, add {"status": 204, "then": "refuse"} to "errors"';
 
@@ -48,6 +48,8 @@ export class EventStream implements FeedReader {
   private readonly selector: Selector;
   private readonly hookFailures: HookFailures;
   private readonly valueWait: Timeout;
+  /** Whether a reconnection sends `Last-Event-ID`. */
+  private readonly sendsId: boolean;
   private retryAfter = RECONNECT_AFTER;
   /** Where the ID comes from. `unread` until the first request, which is the first time that the saved state is current. */
   private origin: 'unread' | 'saved' | 'own';
@@ -64,9 +66,9 @@ export class EventStream implements FeedReader {
     const { context, statistics, definition } = client;
     const { service } = target;
     this.service = service;
-    this.selector = new Selector(service.messages ?? {}, maxKeysOf(service) > 0);
+    this.selector = new Selector(service.messages ?? {}, maxKeysOf(service) > 0, true);
     this.hookFailures = new HookFailures(context);
-    this.topics = new Topics(service, { context, statistics, retained });
+    this.topics = new Topics(service, { context, statistics, retained, keepalives: definition.keepalives });
     this.feed = new Feed(this, this.topics, {
       context,
       statistics,
@@ -75,8 +77,11 @@ export class EventStream implements FeedReader {
         return client.definition.silence;
       },
     });
+    // After a gap, a table needs all of its rows, which a server that continues after the ID would not send.
+    const needsRows = declaresTable(service.messages) || (maxKeysOf(service) > 0 && service.loadWait !== 0);
+    this.sendsId = service.resumes ?? !needsRows;
     // An answer and a table are complete only from the start of a response.
-    const isSaved = !service.once && service.resumes !== false && !declaresTable(service.messages);
+    const isSaved = !service.once && this.sendsId && !declaresTable(service.messages);
     const request = writeJson([service.code, addressOf(definition, target)])!;
     this.position = new EventPosition(isSaved ? client.saved : undefined, request, writeJson(service.messages));
     this.origin = mayRestore ? 'unread' : 'own';
@@ -102,6 +107,8 @@ export class EventStream implements FeedReader {
       refuse: (topic, message) => topics.refuse(client.statistics.failed(client.context.redact(message)), topic),
     });
     this.hasEvents = false;
+    // A module declares its table only with its items.
+    if (!this.service.resumes && topics.outlets.some(({ isTable }) => isTable)) position.advance('');
     const opened = await this.open(hooks, signal);
     const id = position.next;
     const verdict = await ('action' in opened
@@ -138,18 +145,28 @@ export class EventStream implements FeedReader {
       const body = status < 300 ? undefined : (await client.read(response)).body;
       feed.suspendSilence();
       client.context.trace?.('response', `${status} ${header('content-type') ?? ''}\n${body ? textOf(body) : ''}`);
-      const isStream = service.stream === 'lines' || /^text\/event-stream/i.test(header('content-type') ?? '');
-      const reading = isStream || status === 204 ? 'readable' : 'unreadable';
+      const obstacle = this.obstacleOf(response);
+      const reading = obstacle === undefined || status === 204 ? 'readable' : 'unreadable';
       const verdict = client.judge(request, response, body && parseDocument(body), reading, service);
       if (verdict.hasNewToken && count === 0) continue;
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);
       if (redirect !== undefined) address = redirect;
       else if (body !== undefined) return { action: 'retry', problem: `the source answered ${status}` };
-      else if (isStream) return { ...response, request, url: address.url, hooks };
+      else if (obstacle === undefined) return { ...response, request, url: address.url, hooks };
       else if (status === 204) return { action: 'retry', problem: NO_CONTENT };
-      else return { action: 'retry', problem: client.suspectSession('the response is not an event stream') };
+      else if (verdict.meaning === 'data') return { ...response, request, url: address.url, hooks };
+      else return { action: 'retry', problem: client.suspectSession(`${obstacle}; ${AS_DATA}`) };
     }
+  }
+
+  /** Returns the problem if a success states that it is partial, unfinished or of another type. */
+  private obstacleOf({ status, header }: OpenResponse): string | undefined {
+    const { stream, once } = this.service;
+    const type = header('content-type') ?? '';
+    if (status === 206 || (status === 202 && !once)) return `the source answered ${status}`;
+    if (stream === 'lines') return HTML.test(type) ? 'the response is an HTML page' : undefined;
+    return /^text\/event-stream/i.test(type) ? undefined : 'the response is not an event stream';
   }
 
   /** A small budget can delay a connection for hours, during which no stream may look healthy. */
@@ -193,32 +210,26 @@ export class EventStream implements FeedReader {
     const { clock, trace } = client.context;
     const openedAt = clock.now();
     client.budget.succeeded();
-    position.opened(id);
-    if (id === '') this.origin = 'own';
-    else if (this.origin === 'saved') {
+    if (id === '') {
+      position.advance('');
+      this.origin = 'own';
+    } else if (this.origin === 'saved') {
       this.topics.continue();
       if (position.startsWithValues && service.retention.keep === 'last') this.valueWait.start(VALUE_WITHIN);
     }
-    feed.opened(id !== '');
+    feed.opened(id !== '' && service.resumes === true);
     for await (const message of this.messagesOf(connection.chunks)) {
       if (position.isShared && !client.permit.isValid) await feed.waitFor(this.awaitPermit(signal));
       const { data } = message;
-      if (service.resumes === undefined && message.id !== undefined && position.startsOver(message.id, !data?.length)) {
-        client.statistics.advise(NOT_RESUMED, service.code);
-        this.topics.gap();
-      }
-      if (data !== undefined) {
-        const text = service.until === undefined && trace === undefined ? '' : textOf(data);
-        trace?.('received', text ?? '');
-        if (service.until !== undefined && text === service.until) return undefined;
-        if (id === '' && !this.hasEvents && data.length > 0)
-          position.startsWithValues = clock.now() - openedAt < AT_ONCE;
-        const verdict = this.handle(data, message, connection);
-        // A server resumes after an ID, so the ID counts only once its event has been handled.
-        if (verdict !== undefined) return verdict;
-        this.hasEvents ||= data.length > 0;
-      }
-      if (message.id !== undefined && service.resumes !== false) position.advance(message.id);
+      const text = service.until === undefined && trace === undefined ? '' : textOf(data);
+      trace?.('received', text ?? '');
+      if (service.until !== undefined && text === service.until) return undefined;
+      if (id === '' && !this.hasEvents && data.length > 0) position.startsWithValues = clock.now() - openedAt < AT_ONCE;
+      const verdict = this.handle(data, message, connection);
+      // A server resumes after an ID, so the ID counts only once its event has been handled.
+      if (verdict !== undefined) return verdict;
+      this.hasEvents ||= data.length > 0;
+      if (message.id !== undefined && this.sendsId) position.advance(message.id);
       const sending = feed.handled();
       if (sending !== undefined) await sending;
     }
@@ -262,7 +273,7 @@ export class EventStream implements FeedReader {
         this.topics.deliver([unreadable(error.message)]);
         return undefined;
       }
-      if (id !== undefined && this.service.resumes !== false && this.position.isFailingAgain(id)) {
+      if (id !== undefined && this.sendsId && this.position.isFailingAgain(id)) {
         this.position.advance(id);
         this.topics.gap();
       }
@@ -291,8 +302,8 @@ export class EventStream implements FeedReader {
     if (document !== undefined) items = hooks.has('message') ? hooks.message(document) : this.selector.select(document);
     else if (service.messages === undefined && !hooks.has('message') && textOf(data) !== undefined) {
       items = [{ topic: undefined, key: '', body: TEXT + textOf(data) }];
-    } else if (isKeepalive(textOf(data))) return undefined;
-    else items = [unreadable('a message is not JSON')];
+    } else if (isKeepalive(textOf(data), client.definition.keepalives)) return undefined;
+    else items = [unreadable('a message is not JSON; if it has no data, list it in "keepalives"')];
     traceItems(client.context, items);
     if (document === undefined) topics.deliver(items!);
     else topics.received(document, items, this.selector);

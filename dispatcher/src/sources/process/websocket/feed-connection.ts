@@ -7,6 +7,7 @@ import { BAN_PAUSE } from '../budget.js';
 import { type Document, encodePart, parseDocument, textOf } from '../document.js';
 import { isKeepalive } from '../feed/housekeeping.js';
 import type { Hooks } from '../hooks.js';
+import { redirectOf } from '../http/address.js';
 import type { Client, ConnectionContext } from '../network/client.js';
 import { networkError, type SourceRequest } from '../network/transport.js';
 import { compileMatch } from '../pointer.js';
@@ -17,8 +18,6 @@ import { type SourceContext, SourceError, Timeout } from '../source.js';
 const CLOSE_WITHIN = 1000;
 /** Maximum number of messages from a module that wait to be sent. */
 const MAX_OUTGOING = 10_000;
-/** A reply such as "ok" to a message of the source, which cannot be lost data. */
-const SHORT_REPLY = /^[a-z _-]{1,16}\s*$/i;
 
 const TEXT = { contentType: '', isBinary: false };
 const BINARY = { contentType: '', isBinary: true };
@@ -65,6 +64,7 @@ export class FeedConnection {
   private receivedAt = 0;
   private pingedAt = 0;
   private isClosed = false;
+  private readonly closing = new AbortController();
   /** Runs after each sent message. It is not an interval, because two messages must never follow each other closely. */
   private readonly pacer: Timeout;
   private readonly keepalive: Timeout;
@@ -87,7 +87,7 @@ export class FeedConnection {
       this.fail(`no ${this.isOpen ? '"ready" message' : 'connection'} within ${timeout / 1000} s`),
     );
     this.loginTimeout.start(timeout);
-    this.connect(forModule).catch((error) => this.fail(networkError(error, 'no connection').message));
+    this.connect(forModule).catch((error) => this.fail(describe(error)));
   }
 
   private numbered(message: unknown): unknown {
@@ -101,7 +101,12 @@ export class FeedConnection {
       this.wake();
     };
     this.hooks = await client.hooks({ ...forModule, send, fail: (problem) => this.fail(problem) });
-    const request = await client.prepare({ method: 'GET', url: definition.url, headers: {} }, this.hooks);
+    await this.dial(definition.url, 0);
+  }
+
+  private async dial(address: string, redirects: number): Promise<void> {
+    const { client, definition } = this;
+    const request = await client.prepare({ method: 'GET', url: address, headers: {} }, this.hooks!);
     if (this.isClosed) return;
     const { 'sec-websocket-protocol': offered, ...headers } = request.headers;
     const protocols = [...(definition.protocols ?? offered?.split(/\s*,\s*/) ?? [])];
@@ -117,7 +122,9 @@ export class FeedConnection {
       .on('message', (data, isBinary) => this.guarded(() => this.received(data as Buffer, isBinary)))
       .on('ping', (data) => this.pinged(data))
       .on('pong', () => this.heard())
-      .on('unexpected-response', (_, response) => this.rejected(request, response))
+      .on('unexpected-response', (_, response) => {
+        this.redirect(request, response, redirects).catch((error) => this.fail(describe(error)));
+      })
       .on('error', (error) => this.fail(describe(error)))
       .on('close', (code, reason) => {
         const text = reason?.length > 0 ? `: ${client.context.redact(String(reason))}` : '';
@@ -162,6 +169,7 @@ export class FeedConnection {
 
   close(): void {
     this.isClosed = true;
+    this.closing.abort();
     for (const timeout of [this.pacer, this.keepalive, this.loginTimeout]) timeout.stop();
     const { socket } = this;
     if (this.isOpen) {
@@ -180,12 +188,28 @@ export class FeedConnection {
     this.checkSilence();
   }
 
-  private rejected(request: SourceRequest, { statusCode = 0, headers }: IncomingMessage): void {
-    const { pause } = this.client.judge(request, {
-      status: statusCode,
-      header: (name) => headers[name]?.toString() ?? null,
-    });
-    this.fail(`the source answered ${statusCode}`, pause);
+  /** Follows a redirect of the handshake as that of an HTTP request. Any other answer is a failure. */
+  private async redirect(request: SourceRequest, { statusCode = 0, headers }: IncomingMessage, count: number) {
+    const { client } = this;
+    const asHttp = (url: string) => url.replace(/^ws(s?:)/i, 'http$1');
+    if (headers.location !== undefined) headers.location = asHttp(headers.location);
+    const response = { status: statusCode, header: (name: string) => headers[name]?.toString() ?? null };
+    const { action, pause } = client.judge(request, response);
+    const next = action === 'accept' ? redirectOf(response, { url: asHttp(request.url) }, count, client) : undefined;
+    if (next === undefined) {
+      this.fail(`the source answered ${statusCode}`, pause);
+      return;
+    }
+    // Aborting a handshake emits an error.
+    this.socket!.removeAllListeners()
+      .on('error', () => {})
+      .terminate();
+    const url = new URL(next.url.replace(/^http/, 'ws'));
+    for (const [name, value] of new URL(this.definition.url).searchParams)
+      if (!url.searchParams.has(name)) url.searchParams.set(name, value);
+    await client.queue.turn(this.closing.signal);
+    client.statistics.requests++;
+    await this.dial(url.href, count + 1);
   }
 
   private heard(): void {
@@ -214,7 +238,8 @@ export class FeedConnection {
 
   /** Handles a message that is not one JSON value. Some feeds send several, one per line. */
   private receivedOther(text: string | undefined): void {
-    if (text !== undefined && (isKeepalive(text) || SHORT_REPLY.test(text) || text === this.definition.ping)) return;
+    const { keepalives, ping } = this.definition;
+    if (text !== undefined && (isKeepalive(text, keepalives) || text === ping)) return;
     const lines = text?.split('\n').filter((line) => line.trim() !== '') ?? [];
     const documents = lines.map((line) => parseDocument(Buffer.from(line)));
     if (lines.length < 2 || documents.includes(undefined)) this.listener.onUnreadable();

@@ -53,15 +53,17 @@ export class Inbox {
         isDelivered =
           this.update(router, group, snapshot, (state) => state.beginSnapshot(snapshot.isWhole)) || isDelivered;
       for (const item of snapshot?.items ?? items ?? []) {
-        if ('problem' in item && isKeepalive(document.text)) continue;
+        if ('problem' in item && isKeepalive(document.text, this.client.definition.keepalives)) continue;
         const route = router.routes.get(topic === undefined ? '' : item.topic!);
         if (route === undefined && router.remembersTopics) this.remember(router, item);
         if (route?.topic.group !== group) continue;
         isDelivered = true;
         if ('problem' in item) this.lose([route.topic], group, item);
         else {
-          router.isProven = true;
-          this.heard(route.topic);
+          // An excluded item does not show that `body` fits the feed.
+          router.isProven ||= !item.isExcluded;
+          if (router.isProven) this.heard(route.topic);
+          else snapshotBegan(route, group);
           route.state.deliver(item);
         }
       }

@@ -42,7 +42,7 @@ export class Router {
       this.remembersTopics ? [...this.routes.keys(), ...this.unrequested.names] : [],
     );
     if (messages !== undefined || topic === undefined)
-      this.selector = new Selector(messages ?? {}, maxKeysOf(service) > 0);
+      this.selector = new Selector(messages ?? {}, maxKeysOf(service) > 0, true);
   }
 
   private readonly hasTopic = (topic: string): boolean => {
@@ -58,8 +58,6 @@ export class Router {
 
   select(document: Document): (Item | Misfit)[] | undefined {
     this.sawTopic = false;
-    for (const { topic, key } of this.selector?.excludedRemovals(document) ?? [])
-      this.routes.get(topic)?.state.removalExcluded(key);
     return this.selector?.select(document, this.hasTopic);
   }
 
@@ -82,7 +80,7 @@ export class Router {
   missed(document: Document, group: TopicGroup): string | undefined {
     const { text } = document;
     if (this.isProven || this.mentions >= MAX_MENTIONS || this.misses >= MAX_MISSES) return undefined;
-    if (isHousekeeping(text) || this.selector?.excludes(document)) return undefined;
+    if (isHousekeeping(text, this.parts.keepalives) || this.selector?.excludes(document)) return undefined;
     const lower = text.toLowerCase();
     const stems = this.topicsOf(group)
       .slice(0, SEARCHED_TOPICS)

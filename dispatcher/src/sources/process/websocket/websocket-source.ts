@@ -170,7 +170,8 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private addRoute(service: WebSocketServiceDefinition, name: string, outlet: Outlet): Route {
     const topic = this.topicFor(service, name, outlet.subscription.params);
     const isFirst = !this.routers.has(service);
-    const router = this.routers.get(service) ?? new Router(service, { ...this.parts, retained: this.retained });
+    const parts = { ...this.parts, retained: this.retained, keepalives: this.definition.keepalives };
+    const router = this.routers.get(service) ?? new Router(service, parts);
     this.routers.set(service, router);
     const expiry = new Timeout(this.parts.context.timers, () => this.removeRoute(service, route));
     const remembered = router.unrequested.take(name);
@@ -308,7 +309,10 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
         nextMessages: (hooks, nextId) => this.nextMessages(group, hooks, nextId),
         onMessage: (document, hooks) => this.inbox.received(group, document, hooks),
         onUnreadable: () =>
-          this.inbox.skip(group, 'a message is not JSON; read it with the hook "decode" of a "module"'),
+          this.inbox.skip(
+            group,
+            'a message is not JSON; list it in "keepalives", or read it with the hook "decode" of a "module"',
+          ),
         onHookFailure: (error) => {
           if (!this.hookFailures.isSkippable(error)) throw error;
           this.inbox.skip(group, error.message);
