@@ -50,6 +50,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     checkSchema(document, validate);
     checkRules(document, options, files);
     checkCertificates(document, files);
+    checkRefreshTokens(document);
     checkAccess(document, files, names, checkCurve(document, files));
   }
   if (document.problems.length > 0) throw new ConfigurationError(placeholders.redact(document.problems).sort(byPlace));
@@ -62,7 +63,6 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...service,
     limits: { ...input.defaults?.limits, ...service.limits },
   }));
-  checkRefreshTokens(document);
   checkSavedResults(document);
   const sourceServices = configuredSources(input.services);
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);

@@ -1,16 +1,20 @@
+import { asDictionary, asList } from '../options/json.js';
 import type { JsonDocument } from './document.js';
 import type { Placeholders } from './placeholders.js';
 import type { ConfigurationInput, ServiceInput } from './schema.js';
 
-/** Warns about the sources whose rotated refresh tokens a restart would lose. */
+/** Refuses the sources whose rotated refresh tokens a restart would lose. A cluster also keeps them on NATS. */
 export function checkRefreshTokens(document: JsonDocument): void {
-  const { sources = {}, services, dataDirectory } = document.value as ConfigurationInput;
-  if (dataDirectory !== undefined) return;
-  for (const [name, { oauth }] of Object.entries(sources)) {
-    if (oauth?.form?.refresh_token === undefined || !services.some(({ source }) => source?.name === name)) continue;
-    document.warn(
-      ['sources', name, 'oauth'],
-      'if the server rotates refresh tokens, a restart can lose the current one and lock the source out; set "dataDirectory"',
+  const { sources, services, dataDirectory, cluster } = asDictionary(document.value);
+  if ((dataDirectory ?? cluster) !== undefined) return;
+  const used = new Set(asList(services).map((service) => asDictionary(asDictionary(service).source).name));
+  for (const [name, source] of Object.entries(asDictionary(sources))) {
+    const { form } = asDictionary(asDictionary(source).oauth);
+    if (asDictionary(form).refresh_token === undefined || !used.has(name)) continue;
+    document.report(
+      ['sources', name, 'oauth', 'form', 'refresh_token'],
+      'the server may replace this token, and a restart would lose the new one; add "dataDirectory": "data" at the top level',
+      'key',
     );
   }
 }

@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { Agent } from 'node:http';
 import { createServer } from 'node:https';
-import { type AddressInfo, connect, Socket } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { WebSocketServer } from 'ws';
 import { Agents } from '../../../dispatcher/dist/sources/process/network/agent.js';
-import { raceConnections } from '../../../dispatcher/dist/sources/process/network/connection-race.js';
 import { nodeTransport, readBody } from '../../../dispatcher/dist/sources/process/network/transport.js';
 import { repository } from '../support/command.js';
 import { until } from '../support/wait.js';
@@ -55,38 +53,18 @@ test('an unanswered CONNECT is closed when its request is aborted', async (t) =>
   await until(() => socket.readableEnded, 'the connection is closed');
 });
 
-for (const winner of [0, 1, undefined]) {
-  test(`after an unanswered address, ${['the next address', 'a patient connection', 'nothing'][winner ?? 2]} connects`, async () => {
-    const sockets = [new Socket(), new Socket()];
-    const attempts: unknown[] = [];
-    const outcomes: unknown[] = [];
-    const connecting = new Set<Socket>();
-    const createConnection = (options: Record<string, unknown>) =>
-      sockets[attempts.push(options.autoSelectFamilyAttemptTimeout) - 1];
-    const agent = Object(raceConnections({ createConnection } as unknown as Agent, connecting));
-    agent.createConnection({ host: 'localhost' }, (error: Error | null, socket: Socket) =>
-      outcomes.push(error?.message ?? sockets.indexOf(socket)),
-    );
-    sockets[0]!.emit('connectionAttemptTimeout');
-    if (winner === undefined) for (const socket of sockets) socket.destroy(new Error('refused'));
-    else sockets[winner]!.emit('connect');
-    await until(() => connecting.size === 0, 'the losers are closed');
-    assert.deepEqual([attempts, outcomes], [[undefined, 2000], [winner ?? 'refused']]);
-  });
-}
-
-test('an aborted request closes its unfinished connection', async () => {
-  const connecting = new Set<Socket>();
-  const agent = raceConnections(new Agent(), connecting);
+test('each address gets 2 seconds, and an aborted request closes its unfinished connection', async () => {
+  const options = new Agents({ proxy: false }).optionsFor(new URL('http://localhost'));
   const controller = new AbortController();
-  const request = nodeTransport(() => ({ agent, lookup() {} }))(
+  const request = nodeTransport(() => ({ ...options, lookup() {} }))(
     { method: 'GET', url: 'http://localhost', headers: {} },
     controller.signal,
   );
-  assert.equal(connecting.size, 1);
+  const [socket] = Object.values(options.agent.sockets).flat();
+  assert.equal(Object(options.agent).options.autoSelectFamilyAttemptTimeout, 2000);
   controller.abort();
   await assert.rejects(request);
-  await until(() => connecting.size === 0, 'the connection is closed');
+  await until(() => socket!.destroyed, 'the connection is closed');
 });
 
 test('a host name is connected to, and a refusal keeps its code', async (t) => {

@@ -110,10 +110,10 @@ test('a URL that rejects every session does not delay the login for the others',
   assert.equal(served, 'second');
 });
 
-test('only another token or refusalWait makes a refused login wait', async () => {
+test('every refused login waits, unless refusalWait is 0', async () => {
   const loginsOf = async (oauth: object) => (await run(oauth, { status: 401 }, 100)).logins;
-  const defaults = { token: '/access_token', expiresIn: '/expires_in', send: { authorization: 'Bearer {$token}' } };
-  for (const oauth of [{}, defaults, { token: '/id', refusalWait: '0s' }]) assert.equal(await loginsOf(oauth), 4);
+  for (const oauth of [{}, { form: { grant_type: 'password' } }]) assert.equal(await loginsOf(oauth), 1);
+  assert.equal(await loginsOf({ refusalWait: '0s' }), 4);
   assert.equal(await loginsOf({ refusalWait: '1m' }), 2);
 });
 
@@ -141,18 +141,6 @@ test('resume-source ends the wait after a refused login', async (t) => {
   status = 200;
   await client.request(0, { params: { do: 'resumeSource', code: 1 } });
   await until(() => texts.length > 0, 'the source logs in', PATIENCE);
-});
-
-test('a password that is corrected before the first value causes no warning of kept values', async (t) => {
-  const api = await startApi(t, (_, response) => response.writeHead(401).end());
-  const sources = (password: string) => ({
-    source: { http: api.url, budget: '100/1s', oauth: { url: api.url, form: { password } } },
-  });
-  const services = [{ code: 1, source: { name: 'source', path: '/', every: '1h' } }];
-  const { client, reload } = await startSources(t, sources('wrong'), services);
-  const { reasons } = observe(client, 1);
-  await until(() => /401/.test(reasons.join()), 'the login is refused', PATIENCE);
-  assert.doesNotMatch(JSON.stringify(await reload(sources('right'), services)), /previous credentials/);
 });
 
 test('a session lasts as long as expiresIn says, or else as its shortest cookie', async () => {

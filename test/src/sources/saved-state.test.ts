@@ -88,13 +88,13 @@ test('a trial, a start, kill -9 and a restart need no new authorization', async 
   await rotation.tryAndRestart(await rotation.prepare('a'));
 });
 
-test('without a data directory, check warns and a trial leaves the refresh token alone', async (t) => {
+test('without a data directory, check refuses a refresh token and a trial leaves it alone', async (t) => {
   const authority = await startMockAuthority(t);
   const rotation = await Rotation.start(t, authority);
   const system = await rotation.prepare('a', undefined, { dataDirectory: undefined });
   const check = trunkline(t, ['check', system.file]);
   const { exit, text } = await rotation.try(system);
-  assert.deepEqual([exit, await check.exited, authority.issued.length], [1, 0, 1]);
+  assert.deepEqual([exit, await check.exited, authority.issued.length], [1, 3, 1]);
   assert.match(text, /could use up the refresh token.*set "dataDirectory"/);
-  assert.match(check.out, /warning: if the server rotates refresh tokens.*set "dataDirectory"/);
+  assert.match(check.out + check.err, /refresh_token: the server may replace this token.* add "dataDirectory"/);
 });

@@ -60,7 +60,7 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
     headerName,
   ).having({ defaultText: 'a bearer token, or the cookies' }),
   refusalWait: durationOrZero('Time without logins after a [refused one](source-reference.md#refused-logins).').having({
-    defaultText: '`"0s"` if `token` is `"/access_token"`, otherwise `"5m"`',
+    defaultText: '`"5m"`',
   }),
   success: section(
     'Conditions that the answer to a [successful login](source-reference.md#successful-logins) meets.',

@@ -17,8 +17,11 @@ export interface SourceContext {
   readonly io?: SourceIo;
   /** Removes secrets from text that came from a source or from the configuration. */
   redact(text: string): string;
-  /** Adds a secret that was obtained at run time, such as an access token. */
-  hide?(secret: string): void;
+  /**
+   * Adds a secret that was obtained at run time, such as an access token.
+   * @param slot Replaces the previous secret of this slot, so that one which changes all the time displaces no others.
+   */
+  hide?(secret: string, slot?: string): void;
   /** Receives each step of the pipeline, for `trunkline sources --try`. */
   trace?(step: 'request' | 'response' | 'sent' | 'received' | 'selected' | 'stderr' | 'warning', text: string): void;
 }

@@ -133,8 +133,8 @@ export class Deployment {
     const { sources, service } = configurationOf(this.stage.scenario, this.settings);
     const text = JSON.stringify([sources, service]);
     const both = parsed.get(text) ?? {
-      dispatcher: configure([{ ...service, providers: 'dynamic' }], { sources }),
-      runner: configure([service], { sources }).sources!,
+      dispatcher: configure([{ ...service, providers: 'dynamic' }], { sources, dataDirectory: 'data' }),
+      runner: configure([service], { sources, dataDirectory: 'data' }).sources!,
     };
     parsed.set(text, both);
     return both;

@@ -6,7 +6,6 @@ import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import { SourceError } from '../source.js';
-import { raceConnections } from './connection-race.js';
 
 const SECURE = ['https:', 'wss:'];
 /** A proxy would reach its own host at these addresses. */
@@ -14,6 +13,8 @@ const LOOPBACK = ['localhost', '127.0.0.0/8', '::1'];
 
 /** An idle connection is closed before most servers close it, so that a request does not meet a closing connection, in ms. */
 const IDLE_TIMEOUT = 4000;
+/** Time for each address of a host but the last, in ms. The 250 ms of Node.js 20 are too short for a distant host. */
+const ADDRESS_TIMEOUT = 2000;
 /** Interval at which a request that waits for its tunnel is checked, in ms. Without a socket, its abort emits no event. */
 const CHECK_EVERY = 250;
 
@@ -53,7 +54,6 @@ export function proxyFromEnvironment({ protocol, hostname, port }: URL, environm
 /** The connection pools of one source, which apply its `tls` and `proxy`. */
 export class Agents {
   private readonly agents = new Map<string, HttpAgent>();
-  private readonly connecting = new Set<Socket>();
 
   constructor(private readonly definition: Pick<EndpointDefinition, 'tls' | 'proxy'>) {}
 
@@ -66,21 +66,19 @@ export class Agents {
     const proxy =
       given === undefined ? proxyFromEnvironment(url, process.env) : typeof given === 'string' ? given : undefined;
     const id = `${url.protocol} ${proxy}`;
-    const agent = this.agents.get(id) ?? createAgent(url.protocol, proxy, this.connecting);
+    const agent = this.agents.get(id) ?? createAgent(url.protocol, proxy);
     this.agents.set(id, agent);
     return { agent, ...tls };
   }
 
   close(): void {
     for (const agent of this.agents.values()) agent.destroy();
-    for (const socket of this.connecting) socket.destroy();
   }
 }
 
-function createAgent(protocol: string, proxy: string | undefined, connecting: Set<Socket>): HttpAgent {
-  const options = { keepAlive: true, timeout: IDLE_TIMEOUT };
-  if (proxy === undefined)
-    return raceConnections(SECURE.includes(protocol) ? new HttpsAgent(options) : new HttpAgent(options), connecting);
+function createAgent(protocol: string, proxy: string | undefined): HttpAgent {
+  const options = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamilyAttemptTimeout: ADDRESS_TIMEOUT };
+  if (proxy === undefined) return SECURE.includes(protocol) ? new HttpsAgent(options) : new HttpAgent(options);
   if (!/^https?:\/\//.test(proxy) || !URL.canParse(proxy)) {
     throw new SourceError('the proxy in the environment is not an HTTP proxy; set "proxy" for this source', true);
   }

@@ -15,6 +15,7 @@ import type { Header } from '../rate-limit.js';
 import { MemoryState, type SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { Agents } from './agent.js';
+import { CookieJar } from './cookies.js';
 import { addToken } from './login.js';
 import { OAuth, type Requester } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
@@ -249,7 +250,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     );
     if (missing.length > 0) url.search = [...pairs.filter((pair) => pair !== ''), ...missing].join('&');
     const headers: Record<string, string> = { 'user-agent': 'trunkline', ...request.headers, ...definition.headers };
-    if (token !== undefined) addToken(oauth!.definition, token.text, headers);
+    const text = token?.value instanceof CookieJar ? token.value.headerAt(this.context.clock.now()) : token?.value;
+    if (text !== undefined) addToken(oauth!.definition, text, headers);
     const changed = await hooks.request({ ...request, url: url.href, headers });
     const prepared = { ...changed, headers: { ...changed.headers } };
     if (token !== undefined) this.tokens.set(prepared.headers, token);
@@ -351,10 +353,19 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       );
       // Only a proxy sends this status, instead of forwarding the request.
       if (response.status === 407) this.refund(paidAt);
+      this.keepCookies(request, response);
       return response;
     } catch (error) {
       throw networkError(signal.aborted ? signal.reason : error);
     }
+  }
+
+  /** Applies the cookies of a response to the session with which its request was prepared. */
+  keepCookies({ url, headers }: SourceRequest, response: Pick<OpenResponse, 'cookies' | 'header'>): void {
+    const jar = this.tokens.get(headers)?.value;
+    if (response.cookies === undefined || !(jar instanceof CookieJar)) return;
+    jar.update(response, url, this.context.clock.now());
+    for (const [index, secret] of jar.secrets.entries()) this.context.hide?.(secret, `${this.statistics.name} ${index}`);
   }
 
   /**

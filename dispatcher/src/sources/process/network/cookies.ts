@@ -1,68 +1,78 @@
-// The cookies that a login sets (RFC 6265, section 5).
-import type { TokenAnswer } from './token-endpoint.js';
+import { createRequire } from 'node:module';
+import type * as ToughCookie from 'tough-cookie';
+import type { OpenResponse } from './transport.js';
+
+/** Maximum number of cookies in a session. Further names are ignored. */
+const MAX_COOKIES = 100;
+/** Stands in for the byte A0, which the parser would trim as a space, although "à" ends with it in UTF-8. */
+const MASK = '\u0100';
+
+/** The library takes 7 MB of memory, so only a login with cookies loads it. */
+const load = createRequire(import.meta.url);
 
 interface Cookie {
   readonly name: string;
   readonly value: string;
-  /** In ms. Infinite for a session cookie. */
+  /** The domain and path, which a deletion must match. */
+  readonly scope: string;
+  /** In ms. Infinite for a session cookie, and not positive for a deletion. */
   readonly lifetime: number;
 }
 
-/** The bytes that a header can carry. */
-const SENDABLE = /^[\t -~\u0080-\u00ff]*$/;
-const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
+type CookieResponse = Pick<OpenResponse, 'cookies' | 'header'>;
 
-/** Splits `name=value`. `trim()` would also remove the byte A0, with which characters such as "à" end in UTF-8. */
-function pairOf(text: string): [name: string, value: string] {
-  const [name = '', ...value] = text.split('=');
-  const trim = (part: string) => /[^ \t](.*[^ \t])?/s.exec(part)?.[0] ?? '';
-  return [trim(name), trim(value.join('='))];
-}
-
-/**
- * Returns the cookies that an answer sets and does not delete. Of several with one name, the last counts.
- * @param url The URL of the login, which determines the default domain and path.
- */
-export function cookiesOf({ cookies, header }: TokenAnswer, url: string): Cookie[] {
-  const stored = new Map<string, Cookie>();
-  const now = Date.parse(header('date') ?? '') || Date.now();
-  for (const cookie of cookies) {
-    const [[name, value], ...attributes] = cookie.split(';').map(pairOf) as [[string, string], ...[string, string][]];
-    if (name === '' || !/^[^;]*=/.test(cookie) || !SENDABLE.test(name + value)) continue;
-    const valuesOf = (wanted: string) =>
-      attributes.flatMap(([key, text]) => (key.toLowerCase() === wanted ? text : []));
-    const maxAge = valuesOf('max-age').findLast((text) => /^-?\d/.test(text));
-    const expires = valuesOf('expires').map(dateOf).findLast(Number.isFinite) ?? Number.POSITIVE_INFINITY;
-    const lifetime = maxAge === undefined ? expires - now : Number.parseInt(maxAge, 10) * 1000;
-    const identity = `${name};${scopeOf(valuesOf('domain').at(-1), valuesOf('path').at(-1), new URL(url))}`;
-    stored.delete(identity);
-    if (value !== '' && lifetime > 0) stored.set(identity, { name, value, lifetime });
+/** Returns the last cookie that a response sets or deletes for each name and scope (RFC 6265, section 5). */
+function changesIn({ cookies = [], header }: CookieResponse, url: string): Cookie[] {
+  const { parse, defaultPath } = load('tough-cookie') as typeof ToughCookie;
+  const { hostname, pathname } = new URL(url);
+  const date = Date.parse(header('date') ?? '') || Date.now();
+  const changes = new Map<string, Cookie>();
+  for (const text of cookies) {
+    const cookie = parse(text.replaceAll('\xa0', MASK));
+    if (cookie === undefined) continue;
+    const [name, value] = [cookie.key.replaceAll(MASK, '\xa0'), cookie.value.replaceAll(MASK, '\xa0')];
+    const scope = `${cookie.domain ?? hostname};${cookie.path ?? defaultPath(pathname)}`;
+    const lifetime = value === '' ? 0 : cookie.expiryTime(new Date(date))! - date;
+    changes.delete(`${name};${scope}`);
+    changes.set(`${name};${scope}`, { name, value, scope, lifetime });
   }
-  return [...new Map([...stored.values()].map((cookie) => [cookie.name, cookie])).values()];
+  return [...changes.values()];
 }
 
-/** Matches a date in ISO 8601, or with AM, PM or a time zone other than GMT, which section 5.1.1 would ignore. */
-const NONSTANDARD_DATE = /^\d{4}-\d\d-\d\d|:\d\d ?(?:GMT|UTC)? ?[+-]\d\d|\b[ECMP][SD]T\b|[\d\s][AP]M\b/i;
+/** The cookies of one session. Every request carries all of them, whatever their domain and path. */
+export class CookieJar {
+  /** The lifetimes of the login's cookies, in ms. They decide when the session ends, so these cookies never expire. */
+  readonly lifetimes: readonly number[];
+  private readonly cookies = new Map<string, Cookie & { readonly expiresAt: number }>();
 
-/** Reads a date by section 5.1.1. Any other text is left to `Date.parse`, for which "0" and "-1" are in the past. */
-function dateOf(text: string): number {
-  if (NONSTANDARD_DATE.test(text)) return Date.parse(text);
-  const tokens = text.toLowerCase().split(/[^\da-z:]+/);
-  const take = (pattern: RegExp) => {
-    const index = tokens.findIndex((token) => pattern.test(token));
-    return index < 0 ? undefined : pattern.exec(tokens.splice(index, 1)[0]!)!.slice(1);
-  };
-  const [hours, minutes, seconds] = take(/^(\d\d?):(\d\d?):(\d\d?)(?!\d)/)?.map(Number) ?? [];
-  const [day] = take(/^(\d\d?)(?!\d)/) ?? [];
-  const [month] = take(new RegExp(`^(${MONTHS.join('|')})`)) ?? [];
-  const year = Number(take(/^(\d{2,4})(?!\d)/)?.[0]);
-  if (month === undefined || hours === undefined) return Date.parse(text);
-  const century = year < 70 ? 2000 : year < 100 ? 1900 : 0;
-  return Date.UTC(century + year, MONTHS.indexOf(month), Number(day), hours, minutes, seconds);
-}
+  constructor(login: CookieResponse, url: string) {
+    this.store(changesIn(login, url), Number.POSITIVE_INFINITY);
+    this.lifetimes = [...this.cookies.values()].map(({ lifetime }) => lifetime);
+  }
 
-/** Returns the domain and path, which identify a cookie together with its name. */
-function scopeOf(domain: string | undefined, path: string | undefined, { hostname, pathname }: URL): string {
-  const host = domain?.replace(/^\./, '').toLowerCase() || hostname;
-  return `${host};${path?.startsWith('/') ? path : pathname.slice(0, pathname.lastIndexOf('/')) || '/'}`;
+  /** Applies the cookies of a later response. */
+  update(response: CookieResponse, url: string, now: number): void {
+    this.store(changesIn(response, url), now);
+  }
+
+  /** Returns the value of the Cookie header. */
+  headerAt(now: number): string {
+    for (const { name, expiresAt } of this.cookies.values()) if (expiresAt <= now) this.cookies.delete(name);
+    return [...this.cookies.values()].map(({ name, value }) => `${name}=${value}`).join('; ');
+  }
+
+  /** The values, also as an error text would quote them in UTF-8. */
+  get secrets(): string[] {
+    return [...this.cookies.values()].flatMap(({ value }) => [value, Buffer.from(value, 'latin1').toString()]);
+  }
+
+  private store(changes: readonly Cookie[], now: number): void {
+    const { cookies } = this;
+    for (const cookie of changes) {
+      const { name, scope, lifetime } = cookie;
+      if (lifetime <= 0 && cookies.get(name)?.scope === scope) cookies.delete(name);
+      if (lifetime > 0 && (cookies.has(name) || cookies.size < MAX_COOKIES))
+        cookies.set(name, { ...cookie, expiresAt: now + lifetime });
+    }
+  }
 }

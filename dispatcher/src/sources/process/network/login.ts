@@ -3,7 +3,8 @@ import { parseDuration } from '../../../options/units.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { compileBody, compileHeaders } from '../error-rules.js';
 import { Pointer, scalarText } from '../pointer.js';
-import { cookiesOf } from './cookies.js';
+import { CookieJar } from './cookies.js';
+import type { AccessToken } from './refresh-token.js';
 import type { TokenAnswer } from './token-endpoint.js';
 
 const NO_LIFETIME =
@@ -11,11 +12,10 @@ const NO_LIFETIME =
 const SEVERAL_LIFETIMES =
   'the cookies of the login have different lifetimes, and the shortest counts; to log in less often, set "oauth.expiresIn" to a duration';
 
-/** Returns the first wait after a refused login, in ms. Servers with their own kind of login often lock an account. */
-export const refusalWaitOf = ({ refusalWait, token = '/access_token' }: OAuthDefinition): number =>
-  refusalWait ?? (token === '/access_token' ? 0 : 300_000);
+/** Returns the first wait after a refused login, in ms. A server may lock an account after a few wrong passwords. */
+export const refusalWaitOf = ({ refusalWait = 300_000 }: OAuthDefinition): number => refusalWait;
 
-export const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
+const usesCookies = ({ token }: OAuthDefinition) => token?.toLowerCase() === 'set-cookie';
 
 const textAt = (place: string, { value, header }: TokenAnswer) =>
   place.startsWith('/') ? scalarText(new Pointer(place).first(value)) : (header(place.toLowerCase()) ?? undefined);
@@ -36,26 +36,21 @@ function isSuccessful(definition: OAuthDefinition, answer: TokenAnswer): boolean
   return (isUsualStatus || success?.status !== undefined) && meetsSuccess(definition, answer);
 }
 
-/** Returns the token and its secret parts, or undefined if the login has failed or its answer has no token. */
-export function readToken(
-  definition: OAuthDefinition,
-  answer: TokenAnswer,
-): { text: string; secrets: string[] } | undefined {
+/** Returns undefined if the login has failed or its answer has no token. */
+export function readToken(definition: OAuthDefinition, answer: TokenAnswer): AccessToken['value'] | undefined {
   const { token, url } = definition;
   if (!isSuccessful(definition, answer)) return undefined;
-  if (usesCookies(definition)) return cookieToken(answer, url);
+  if (usesCookies(definition)) {
+    const jar = new CookieJar(answer, url);
+    return jar.lifetimes.length > 0 ? jar : undefined;
+  }
   const text = token === undefined ? answer.fields.access_token : textAt(token, answer);
-  if (typeof text !== 'string' || !(token === undefined ? /^[!-~]+$/ : /^[!-~][ -~]*$/).test(text)) return undefined;
-  return { text, secrets: [text.slice(text.lastIndexOf(' ') + 1)] };
+  const pattern = token === undefined ? /^[!-~]+$/ : /^[!-~][ -~]*$/;
+  return typeof text === 'string' && pattern.test(text) ? text : undefined;
 }
 
-/** A cookie has one character per byte, whereas an error text would quote it in UTF-8. */
-function cookieToken(answer: TokenAnswer, url: string): ReturnType<typeof readToken> {
-  const cookies = cookiesOf(answer, url);
-  if (cookies.length === 0) return undefined;
-  const secrets = cookies.flatMap(({ value }) => [value, Buffer.from(value, 'latin1').toString()]);
-  return { text: cookies.map(({ name, value }) => `${name}=${value}`).join('; '), secrets: [...new Set(secrets)] };
-}
+export const secretsOf = (value: AccessToken['value']): string[] =>
+  value instanceof CookieJar ? value.secrets : [value.slice(value.lastIndexOf(' ') + 1)];
 
 /** Describes an answer for which `readToken` has returned nothing. */
 export function describeRefusal(definition: OAuthDefinition, answer: TokenAnswer): string {
@@ -71,14 +66,13 @@ export function describeRefusal(definition: OAuthDefinition, answer: TokenAnswer
 }
 
 /** Returns the lifetime of the token, in ms. Without a stated one, the token is used until it is rejected. */
-export function lifetimeOf(definition: OAuthDefinition, answer: TokenAnswer, advise: (text: string) => void): number {
-  const { expiresIn } = definition;
+export function lifetimeOf({ expiresIn }: OAuthDefinition, answer: TokenAnswer, value: AccessToken['value'], advise: (text: string) => void): number {
   const stated = parseDuration(expiresIn) ?? 1000 * Number(textAt(expiresIn ?? '/expires_in', answer));
   if (stated > 0) return stated;
   if (expiresIn !== undefined) advise(NO_LIFETIME);
-  if (!usesCookies(definition)) return Number.POSITIVE_INFINITY;
+  if (!(value instanceof CookieJar)) return Number.POSITIVE_INFINITY;
   // Any of the cookies may be the session's.
-  const lifetimes = new Set(cookiesOf(answer, definition.url).map(({ lifetime }) => lifetime));
+  const lifetimes = new Set(value.lifetimes);
   if (lifetimes.size > 1) advise(SEVERAL_LIFETIMES);
   return Math.min(...lifetimes);
 }

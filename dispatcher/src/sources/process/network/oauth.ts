@@ -5,7 +5,7 @@ import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
 import { backoff, type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
-import { describeRefusal, lifetimeOf, readToken, refusalWaitOf } from './login.js';
+import { describeRefusal, lifetimeOf, readToken, refusalWaitOf, secretsOf } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
 
@@ -294,17 +294,17 @@ export class OAuth {
   private tokenOf(issuedAt: number, answer: TokenAnswer): AccessToken {
     const { definition } = this;
     const { token_type: type } = answer.fields;
-    const { text, secrets = [] } = readToken(definition, answer) ?? {};
-    if (text === undefined) throw new Refusal(definition, answer);
-    for (const secret of secrets) this.context.hide?.(secret);
+    const value = readToken(definition, answer);
+    if (value === undefined) throw new Refusal(definition, answer);
+    for (const secret of secretsOf(value)) this.context.hide?.(secret);
     // RFC 6749 forbids the use of an unknown type, but servers give their bearer tokens all kinds of names.
     if (definition.send === undefined && typeof type === 'string' && type.toLowerCase() !== 'bearer')
       this.statistics.advise(
         'the "token_type" is not "Bearer", but the token is sent as one; "oauth.send" can change that',
       );
-    const lifetime = lifetimeOf(definition, answer, (advice) => this.statistics.advise(advice));
+    const lifetime = lifetimeOf(definition, answer, value, (advice) => this.statistics.advise(advice));
     const renewAfter = Math.min(lifetime * RENEW_AFTER, Math.max(lifetime / 2, lifetime - MIN_MARGIN));
-    return { text, issuedAt, renewAt: issuedAt + renewAfter, expiresAt: issuedAt + lifetime };
+    return { value, issuedAt, renewAt: issuedAt + renewAfter, expiresAt: issuedAt + lifetime };
   }
 }
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { SerialQueue } from '../../../core/serial-queue.js';
 import type { SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError } from '../source.js';
+import type { CookieJar } from './cookies.js';
 
 /** A refresh token, and the number of rotations that lead to it from the configured one. */
 interface Version {
@@ -18,7 +19,7 @@ export interface Term {
 }
 
 export interface AccessToken {
-  readonly text: string;
+  readonly value: string | CookieJar;
   readonly issuedAt: number;
   readonly renewAt: number;
   readonly expiresAt: number;

@@ -1,3 +1,5 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { rootCertificates } from 'node:tls';
 import { writeJson } from '@trunkline/proto/internal';
 import { asDictionary, type Dictionary } from '../../../options/json.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -6,8 +8,7 @@ import { parseDocument } from '../document.js';
 import type { Header } from '../rate-limit.js';
 import { type SourceContext, SourceError, Timeout } from '../source.js';
 import { Agents } from './agent.js';
-import { usesCookies } from './login.js';
-import { isUntrusted, networkError, nodeTransport, readBody, type SourceRequest, type Transport } from './transport.js';
+import { networkError, nodeTransport, readBody, type SourceRequest, type Transport } from './transport.js';
 
 /** Minimum timeout of a request with a refresh token, in ms. The answer may hold the only valid successor. */
 const ROTATION_TIMEOUT = 60_000;
@@ -56,7 +57,7 @@ export class TokenEndpoint {
     try {
       return await new Promise((resolve, reject) => {
         signal.addEventListener('abort', () => reject(signal.reason));
-        this.sendTrusting(request, signal).then(resolve, reject);
+        this.send(request, signal).then(resolve, reject);
       });
     } catch (error) {
       throw networkError(error);
@@ -65,26 +66,19 @@ export class TokenEndpoint {
     }
   }
 
-  /**
-   * A private API can have a public token endpoint, so the usual authorities apply to another host if `tls.caFile` does
-   * not. A failed handshake has sent nothing.
-   */
-  private async sendTrusting(request: SourceRequest, signal: AbortSignal): Promise<TokenAnswer> {
+  /** A private API can have a public token endpoint, so another host may also have a certificate of the usual authorities. */
+  private tlsFor(address: string): EndpointDefinition['tls'] {
     const { url, tls } = this.source;
-    try {
-      return await this.send(request, tls, signal);
-    } catch (error) {
-      const { ca, ...identity } = tls ?? {};
-      if (ca === undefined || !isUntrusted(error) || new URL(url).host === new URL(request.url).host) throw error;
-      return this.send(request, identity, signal);
-    }
+    if (tls?.ca === undefined || new URL(url).host === new URL(address).host) return tls;
+    const { NODE_EXTRA_CA_CERTS: file = '' } = process.env;
+    const extra = existsSync(file) ? readFileSync(file, 'utf8') : '';
+    return { ...tls, ca: [tls.ca, ...rootCertificates, extra].join('\n') };
   }
 
-  private async send(request: SourceRequest, tls: EndpointDefinition['tls'], signal: AbortSignal) {
+  private async send(request: SourceRequest, signal: AbortSignal): Promise<TokenAnswer> {
+    const tls = this.tlsFor(request.url);
     const agents = new Agents({ ...this.source, ...(tls && { tls }) });
-    // The strict parser rejects a whole answer for a control character in one cookie. The connection is used only once.
-    const insecureHTTPParser = usesCookies(this.source.oauth!);
-    const transport = this.transport ?? nodeTransport((url) => ({ ...agents.optionsFor(url), insecureHTTPParser }));
+    const transport = this.transport ?? nodeTransport((url) => agents.optionsFor(url));
     try {
       const { status, header, chunks, cookies = [] } = await transport(request, signal);
       const body = await readBody(chunks, MAX_ANSWER);

@@ -38,8 +38,6 @@ const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)/;
 const TRUNCATED =
   'the compressed body of the response is truncated; if the server always omits its end, set "accept-encoding" to "identity" in "headers"';
 
-export const isUntrusted = (error: unknown): boolean => UNTRUSTED.test(codeOf(error));
-
 /** Describes a network error without its message, which can contain the URL or a header. */
 export function networkError(error: unknown, what = 'no response'): SourceError {
   if (error instanceof SourceError) return error;
@@ -47,7 +45,7 @@ export function networkError(error: unknown, what = 'no response'): SourceError 
   if (code === 'HPE_HEADER_OVERFLOW') return new SourceError(`the headers of the response exceed ${MAX_HEADERS} bytes`);
   if (code === 'Z_BUF_ERROR') return new SourceError(TRUNCATED);
   if (/^(Z_|ERR__ERROR_)/.test(code)) return new SourceError('the body is not in the content encoding that it states');
-  const advice = isUntrusted(error) ? '; set "tls.caFile" to trust this certificate' : '';
+  const advice = UNTRUSTED.test(code) ? '; set "tls.caFile" to trust this certificate' : '';
   return new SourceError(`${what} (${code})${advice}`, UNREACHABLE.test(code));
 }
 
@@ -61,11 +59,10 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
     return new Promise<OpenResponse>((resolve, reject) => {
       const url = new URL(address);
       const send = url.protocol === 'https:' ? secureRequest : plainRequest;
-      const encoded = withUtf8Id(headers);
       // A proxy agent does not notice an abort until it has connected.
       const abort = () => reject(signal.reason);
       signal.addEventListener('abort', abort);
-      const options = { ...optionsFor(url), method, headers: encoded ?? headers, signal, connectSignal: signal };
+      const options = { ...optionsFor(url), method, headers: withUtf8Id(headers), signal };
       const request = send(url, { ...options, maxHeaderSize: MAX_HEADERS }, (response) => {
         signal.removeEventListener('abort', abort);
         const header: Header = (name) => response.headers[name]?.toString() ?? null;
@@ -80,8 +77,7 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
         else socket.once(isSecure ? 'secureConnect' : 'connect', connected);
       });
       // Node.js writes the headers in the encoding of a string body.
-      const hasBytes = encoded !== undefined || /[\u0080-\u00ff]/.test(headers.cookie ?? '');
-      request.on('error', reject).end(hasBytes && typeof body === 'string' ? Buffer.from(body) : body);
+      request.on('error', reject).end(typeof body === 'string' ? Buffer.from(body) : body);
     }).catch((error) => {
       if (!isConnected) onUnsent?.();
       const isRace = CLOSED.test(codeOf(error)) && isUnansweredReuse();
@@ -100,10 +96,10 @@ function decompressed(response: IncomingMessage, method: string): AsyncIterable<
   return pipeline(response, coding === 'br' ? createBrotliDecompress() : createUnzip(), () => {});
 }
 
-/** Encodes an event ID outside Latin-1 as UTF-8. Others stay, because many servers read their headers as Latin-1. */
-function withUtf8Id(headers: SourceRequest['headers']): SourceRequest['headers'] | undefined {
-  const id = headers['last-event-id'] ?? '';
-  return /[\u0100-\uffff]/.test(id) ? { ...headers, 'last-event-id': Buffer.from(id).toString('latin1') } : undefined;
+/** The HTML standard sends an event ID in UTF-8, whereas Node.js writes one byte per character. */
+function withUtf8Id(headers: SourceRequest['headers']): SourceRequest['headers'] {
+  const id = headers['last-event-id'];
+  return id === undefined ? headers : { ...headers, 'last-event-id': Buffer.from(id).toString('latin1') };
 }
 
 /** Returns the body, or undefined as soon as it exceeds the limit. */

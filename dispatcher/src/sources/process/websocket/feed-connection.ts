@@ -115,6 +115,9 @@ export class FeedConnection {
     const options = { ...client.agents.optionsFor(url), headers, maxPayload: definition.maxBody, autoPong: false };
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
+      .on('upgrade', ({ headers }) =>
+        client.keepCookies(request, { cookies: headers['set-cookie'], header: (name) => headers[name]?.toString() ?? null }),
+      )
       .on('open', () => {
         client.upgraded();
         this.opened();
