@@ -205,7 +205,7 @@ export const requirements = {
   opentelemetry: npmPackage('test/tools', '@opentelemetry/sdk-trace-node'),
   pg: npmPackage('test/tools', 'pg'),
   'sse-clients': npmPackage('test/tools', 'htmx-ext-sse'),
-  'catalogue-packages': npmPackage('test/tools', 'csv-parse'),
+  'catalogue-packages': npmPackage('test/tools', 'feedsmith'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
   'bench-clients': npmPackage('bench', 'bullmq'),
   'site-generator': npmPackage('site', '@rspress/core'),
