@@ -9,7 +9,6 @@ import {
   type SourceServiceDefinition,
   type SourcesDefinition,
 } from './definitions.js';
-import { settingsOf } from './kinds/endpoint.js';
 import { kinds } from './kinds/index.js';
 import type { ServiceSourceInput, SourceInput } from './schema.js';
 import { escapeFields } from './template-fields.js';
@@ -76,12 +75,7 @@ export function buildSources(
       escapeFields(secret),
     ]);
   return {
-    sources: Object.fromEntries(
-      built.map(({ name, definition }) => {
-        const settings = settingsOf(placeholders.literalOf(inputs[name]!, ['sources', name]), definition.kind);
-        return [name, { ...definition, ...(settings.length > 0 && { settings }) }];
-      }),
-    ),
+    sources: Object.fromEntries(built.map(({ name, definition }) => [name, definition])),
     services: served.map((service) => buildService(service, inputs, files.resolve('.'))),
     secrets: [...new Set(secrets)].sort((a, b) => b.length - a.length),
   };

@@ -24,7 +24,6 @@ const TIMING = {
   resumes: 0,
   name: 0,
   source: 0,
-  env: 0,
   ...UNIDENTIFYING,
 };
 /** The options of an HTTP source that change neither its requests nor the selection. */
@@ -45,41 +44,40 @@ const HTTP_LIMITS = {
 /** The same for a polled service. */
 export const POLL_LIMITS = { every: 0, maxPages: 0, maxProcesses: 0, timeout: 0, retry: 0, ...UNIDENTIFYING };
 
+/** The options of `oauth` that do not choose the account. */
+const LOGIN_LIMITS = { refreshTokenLifetime: 0, token: 0, expiresIn: 0, send: 0, refusalWait: 0, success: 0 };
+
 /** Whether the values that streams have may differ from those that the new definitions would select. */
 export function changesValues(previous: Setup, next: Setup): boolean {
   const shapeOf = ({ service, source }: Setup) => {
-    // The query of a URL can contain credentials.
-    const { url, module, settings } = source as { url?: string; module?: unknown; settings?: unknown };
-    return writeJson({ ...service, ...TIMING, url: url?.split('?')[0], module, settings });
+    // Any of these may name an account.
+    const {
+      url,
+      headers = {},
+      query,
+      oauth,
+      options,
+      tls,
+      module,
+      open,
+    } = source as Partial<EndpointDefinition> & { open?: unknown };
+    const login = oauth && { ...oauth, ...LOGIN_LIMITS };
+    const sent = [url, Object.entries(headers).sort(), query?.toSorted(), login, options, tls?.cert, module, open];
+    return writeJson([{ ...service, ...TIMING }, sent]);
   };
   return shapeOf(previous) !== shapeOf(next);
 }
 
-/** A WebSocket applies its limits when it connects, so they stay. So does a client certificate, which names an account. */
-const withoutLimits = (source: EndpointDefinition): object =>
-  'budget' in source ? { ...source, ...HTTP_LIMITS, tls: source.tls?.cert } : source;
-
-/** What is not a credential in `headers`, `query`, `options` and `open` remains in `settings`. */
-const withoutCredentials = ({
-  url,
-  headers,
-  query = [],
-  oauth,
-  open,
-  options,
-  ...rest
-}: EndpointDefinition & { open?: unknown }) => ({
-  ...withoutLimits(rest as EndpointDefinition),
-  // The URL of a feed includes its query.
-  url: url.replaceAll(/=[^&]*/g, ''),
-  headers: Object.keys(headers).sort(),
-  query: query.map((pair) => pair.split('=')[0]).sort(),
-  oauth: oauth?.url,
-});
-
-/** Whether a running source can take a definition over without repeating its requests. */
-export const canRenew = (previous: EndpointDefinition, next: EndpointDefinition): boolean =>
-  sameValue(withoutCredentials(previous), withoutCredentials(next));
+/** Whether a running source can take a definition over without repeating its requests. A WebSocket always reconnects. */
+export function canRenew(previous: EndpointDefinition, next: EndpointDefinition): boolean {
+  const shapeOf = ({ tls, oauth, ...rest }: EndpointDefinition) => ({
+    ...rest,
+    ...HTTP_LIMITS,
+    cert: tls?.cert,
+    oauth: oauth && { ...oauth, ...LOGIN_LIMITS },
+  });
+  return 'budget' in previous ? sameValue(shapeOf(previous), shapeOf(next)) : sameValue(previous, next);
+}
 
 /** Whether two definitions of a service are equal, or poll the same values. */
 export function keepsResults(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
@@ -87,12 +85,11 @@ export function keepsResults(previous: SourceServiceDefinition, next: SourceServ
   return sameValue(shapeOf(previous), shapeOf(next));
 }
 
-function changeOf(previous: Setup, next: Setup | undefined): 'limits' | 'credentials' | 'other' {
-  if (next === undefined || !keepsResults(previous.service, next.service)) return 'other';
-  if (!('source' in next.service)) return 'limits';
-  const [before, after] = [previous.source as EndpointDefinition, next.source as EndpointDefinition];
-  if (!canRenew(before, after)) return 'other';
-  return sameValue(withoutLimits(before), withoutLimits(after)) ? 'limits' : 'credentials';
+function keepsRunning(previous: Setup, next: Setup): boolean {
+  if (!keepsResults(previous.service, next.service)) return false;
+  return (
+    !('source' in next.service) || canRenew(previous.source as EndpointDefinition, next.source as EndpointDefinition)
+  );
 }
 
 /** The codes of the services whose sources a reload changes. */
@@ -105,8 +102,6 @@ export interface ChangedSources {
   readonly restarted: ReadonlySet<number>;
   /** Their values may differ. */
   readonly outdated: ReadonlySet<number>;
-  /** Their credentials differ, but their streams and cached answers keep their values. */
-  readonly renewed: ReadonlySet<number>;
 }
 
 export function changedSources(before?: SourcesDefinition, after?: SourcesDefinition): ChangedSources {
@@ -123,7 +118,6 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
     removed: new Set<number>(),
     restarted: new Set<number>(),
     outdated: new Set<number>(),
-    renewed: new Set<number>(),
   };
   const previous = setupsOf(before);
   for (const code of next.keys()) if (!previous.has(code)) changed.outdated.add(code);
@@ -133,8 +127,7 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
     changed.edited.add(code);
     if (fresh === undefined) changed.removed.add(code);
     if (fresh === undefined || changesValues(setup, fresh)) changed.outdated.add(code);
-    const change = changeOf(setup, fresh);
-    if (change !== 'limits') changed[change === 'credentials' ? 'renewed' : 'restarted'].add(code);
+    if (fresh === undefined || !keepsRunning(setup, fresh)) changed.restarted.add(code);
   }
   return changed;
 }

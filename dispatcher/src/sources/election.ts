@@ -32,6 +32,8 @@ export interface Claim {
   readonly resumed?: number | undefined;
   /** Whether the source has a budget that the runner and its node can reset. */
   readonly resets?: boolean | undefined;
+  /** The fingerprint of the runner's credentials. */
+  readonly credentials?: number | undefined;
 }
 
 /** Claims by service code. */

@@ -12,8 +12,6 @@ import { changesUsers, fateOf, judgeParams } from './fate.js';
 import type { Registry } from './registry.js';
 import type { Stream } from './stream.js';
 
-const OTHER_ACCOUNT = 'if the new credentials select other data, run "trunkline invalidate" or restart the dispatcher';
-
 const OTHER_SERVICE = 'if this is a different service, remove the entry, reload, and then add the new one';
 
 /** The kind under which each outcome is listed, and its text. */
@@ -64,11 +62,6 @@ const OUTCOMES = {
     (count) =>
       `${counted(count, 'subscription uses', 'subscriptions use')} a delivery mode or overflow policy that is no longer allowed, and will end at the next reconnect if the client asks for it`,
   ],
-  keptValues: [
-    'warning',
-    (count) =>
-      `${counted(count, 'stream keeps', 'streams keep')} the values from the previous credentials; ${OTHER_ACCOUNT}`,
-  ],
   replaced: [
     'uncached',
     (count) =>
@@ -78,10 +71,6 @@ const OUTCOMES = {
     'warning',
     (count) =>
       `${counted(count, 'stream keeps its', 'streams keep their')} retained responses under the new name; ${OTHER_SERVICE}`,
-  ],
-  keptAnswers: [
-    'warning',
-    (count) => `the cache keeps ${counted(count, 'answer')} from the previous credentials; ${OTHER_ACCOUNT}`,
   ],
 } satisfies Record<string, [Effect['kind'], (count: number) => string]>;
 type Outcome = keyof typeof OUTCOMES;
@@ -148,8 +137,6 @@ export function streamEffects(
       return isSame.get(after)! && !sources.outdated.has(code);
     };
     add(definition, 'uncached', answers?.countOthers(isKept) ?? 0);
-    if (sources.renewed.has(definition.from))
-      add(definition, 'keptAnswers', answers?.countOthers((code) => !isKept(code)) ?? 0);
   }
   return [...counts].flatMap(([{ name, from, to }, known]) =>
     (Object.entries(known) as [Outcome, number][]).map(([outcome, count]) =>
@@ -202,8 +189,5 @@ function outcomeOf(
   if (hasPlainProvider && next.providers === 'dynamic' && sources.reserved.has(code)) return 'moved';
   if (!hasPlainProvider && sources.removed.has(code)) return 'sourceless';
   if (sources.outdated.has(code) && judgeParams(stream, next) !== 'same') return 'params';
-  if (fate.mustFetch) return 'restarted';
-  if (!sources.renewed.has(code)) return sources.restarted.has(code) ? 'restarted' : undefined;
-  const awaitsValues = stream.history?.hasValues === false && stream.completeness?.isLoading !== false;
-  return awaitsValues ? undefined : 'keptValues';
+  return fate.mustFetch || sources.restarted.has(code) ? 'restarted' : undefined;
 }

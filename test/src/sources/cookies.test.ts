@@ -1,9 +1,9 @@
 // The cookies of a login, as curl and browsers read them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLog } from '@trunkline/proto/internal';
 import { WebSocketServer } from 'ws';
 import { createContext } from '../../../dispatcher/dist/sources/process/context.js';
-import { silentLog } from '@trunkline/proto/internal';
 import { CookieJar } from '../../../dispatcher/dist/sources/process/network/cookies.js';
 import { until } from '../support/wait.js';
 import { observe, POLL_INTERVAL, startApi, startSources } from './harness.js';

@@ -85,7 +85,9 @@ export async function figuresOf(client: Client): Promise<payload.SourceFigures[]
 }
 
 export function definitionOf(input: { sources: object; services: object[] }): SourcesDefinition {
-  const bytes = new TextEncoder().encode(JSON.stringify({ listen: ['tcp://127.0.0.1:0'], dataDirectory: 'data', ...input }));
+  const bytes = new TextEncoder().encode(
+    JSON.stringify({ listen: ['tcp://127.0.0.1:0'], dataDirectory: 'data', ...input }),
+  );
   return parseConfiguration(bytes, { baseDirectory: '/' }).configuration.sources!;
 }
 

@@ -110,7 +110,7 @@ test('an unhandled rejection or exception of a module is a failure of its source
   assert.equal(local.logged.filter(({ msg }) => msg === 'sources process started').length, 1);
 });
 
-test('a changed secret in the options reaches the module and keeps the schedules, unlike another option', async (t) => {
+test('a changed secret in the options reaches the module and repeats the polls, like another option', async (t) => {
   const { api, write, source, services } = await moduleProject(t);
   write('sign.mjs', 'export default ({ options: { token } }) => ({ request: () => ({ headers: { token } }) });');
   const token = `\${file:${write('token', 'first-token')}}`;
@@ -122,7 +122,7 @@ test('a changed secret in the options reaches the module and keeps the schedules
   await until(() => streams.every(({ texts }) => texts.length > 0), 'both URLs are polled');
   write('token', 'second-token');
   await until(() => api.requests.filter(({ headers }) => headers.token === 'second-token').length > 2, 'it is used');
-  assert.equal(dailies(), 1);
+  await until(() => dailies() === 2, 'the secret applies to the daily value');
   await reload(sourcesWith('inches'), all);
-  await until(() => dailies() === 2, 'the other option applies to the daily value');
+  await until(() => dailies() === 3, 'the other option applies to the daily value');
 });

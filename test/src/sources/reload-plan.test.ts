@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { until } from '../support/wait.js';
 import { startApi, startSources } from './harness.js';
 
-test('a reload says which streams keep their values or their params', async (t) => {
+test('a reload says which streams start again or keep their params', async (t) => {
   const api = await startApi(t, (_request, response) => {
     response.setHeader('content-type', 'application/json');
     response.end('[{"id":1}]');
@@ -20,9 +20,8 @@ test('a reload says which streams keep their values or their params', async (t) 
     (await reload(sources('production'), services)).effects!.map(({ text }) => text).join('\n');
 
   const renewed = await effectsOf([items('/eu/items'), once]);
-  assert.match(renewed, /service 1: 1 stream keeps the values from the previous credentials/);
-  assert.match(renewed, /service 2: the cache keeps 1 answer from the previous credentials/);
-  assert.doesNotMatch(renewed, /requested again/);
+  assert.match(renewed, /service 1: 1 stream is requested again/);
+  assert.match(renewed, /service 2: 1 cached answer is dropped/);
 
   const params = { properties: { region: { enum: ['eu', 'us'], default: 'eu' } } };
   const changed = await effectsOf([{ ...items('/{region}/items'), params }, once]);

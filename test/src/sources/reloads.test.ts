@@ -39,7 +39,7 @@ test('a new error rule applies to the results that it matches, and a larger budg
   assert.match(first!.events.at(-1)!, /^stale: .* reported an error/);
 });
 
-test('a credential is what comes from a placeholder, whatever its name and length', () => {
+test('any change to what a source sends may select another account', () => {
   const parse = (source: object, KEY: string) => {
     const sources = { feed: { websocket: 'ws://127.0.0.1', ...source } };
     const input = { listen: ['tcp://127.0.0.1:0'], sources, services: [{ code: 1, source: { name: 'feed' } }] };
@@ -47,18 +47,21 @@ test('a credential is what comes from a placeholder, whatever its name and lengt
     return parseConfiguration(bytes, { baseDirectory: '/', environment: { KEY } }).configuration.sources;
   };
   const places = [
+    (value: string) => ({ oauth: { url: 'http://127.0.0.1', form: { password: value } } }),
+    (value: string) => ({ headers: { authorization: value } }),
     (value: string) => ({ open: [{ login: value }] }),
     (value: string) => ({ query: { keyword: value } }),
     (value: string) => ({ headers: { 'x-session': value } }),
     (value: string) => ({ websocket: `ws://127.0.0.1/?author=${value}` }),
   ];
   for (const place of places) {
-    const isRenewed = (before: string, after: string) =>
-      changedSources(parse(place(before), 'a'), parse(place(after), 'b')).renewed.has(1);
-    assert.ok(isRenewed('key-%{KEY}', 'key-%{KEY}'));
-    assert.ok(!isRenewed('a-long-channel-name-1', 'a-long-channel-name-2'));
-    assert.ok(!isRenewed('%{KEY}-north', '%{KEY}-south'));
-    assert.ok(!isRenewed('%{AREA:-north}', '%{AREA:-south}'));
+    const isOutdated = (before: string, after: string) => {
+      const { outdated, restarted } = changedSources(parse(place(before), 'a'), parse(place(after), 'b'));
+      return [outdated.has(1), restarted.has(1)];
+    };
+    assert.deepEqual(isOutdated('key-%{KEY}', 'key-%{KEY}'), [true, true]);
+    assert.deepEqual(isOutdated('north', 'south'), [true, true]);
+    assert.deepEqual(isOutdated('%{KEY}', 'a'), [false, false]);
   }
 });
 

@@ -5,19 +5,6 @@ import { TOKEN_URL } from './simulated-clients.js';
 
 const budget = '100/1s';
 
-test('validators are not sent once a placeholder has another value', async () => {
-  const api = new SimulatedApi({ budget, query: { site: 'oslo' } }, { every: '10s' });
-  api.answer = ({ query }) => ({ body: '1', headers: { etag: query.get('site')! } });
-  api.subscribe(1);
-  await api.run(15);
-  assert.ok(api.source.renew({ ...api.source.client.definition, query: ['site=bern'] }));
-  await api.run(20);
-  assert.deepEqual(
-    api.requests.map(({ etag }) => etag),
-    [undefined, 'oslo', undefined, 'bern'],
-  );
-});
-
 test('a source can declare that a Retry-After counts although it equals the reset of its quota', async () => {
   const errors = JSON.parse('[{"status":403,"then":"retry"}]');
   for (const [options, count] of [

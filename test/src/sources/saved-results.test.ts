@@ -10,7 +10,6 @@ import { restartAndReload } from './daily-polls.js';
 import { definitionOf } from './harness.js';
 import { fixtureOf, HOUR, machineOf, SOURCE } from './saving-machine.js';
 import { SimulatedApi } from './simulated-api.js';
-import { sourceWith } from './simulated-clients.js';
 
 test('five daily polls cost five requests through a restart and a reload', (t) => restartAndReload(t, 1));
 
@@ -56,18 +55,6 @@ test('a result is polled again after damage, or with another credential, request
     await api.read();
     assert.deepEqual([api.requests.length, api.logs.length], [1, 1], JSON.stringify(change));
   }
-});
-
-test('a rotation keeps a value, but does not save it for the new credential', async (t) => {
-  const start = machineOf(t);
-  const first = start({ source: { headers: { authorization: 'old' } } });
-  await first.read();
-  const source = { headers: { authorization: 'new' } };
-  assert.ok(first.source.renew(sourceWith({ ...SOURCE, ...source })));
-  assert.deepEqual([await first.read(), first.requests.length], [['1'], 1]);
-  const api = start({ source });
-  await api.read();
-  assert.equal(api.requests.length, 1);
 });
 
 test('invalidate discards the saved results of a batch, also without subscribers', async (t) => {

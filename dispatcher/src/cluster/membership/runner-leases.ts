@@ -72,5 +72,5 @@ export class RunnerLeases implements RunnerCluster {
   }
 }
 
-const textOf = ({ runner, codes, rank, held, left, failing, resumed, resets }: Claim): string =>
-  [runner, rank, held, left, failing, resumed, resets, codes].join();
+const textOf = ({ runner, codes, rank, held, left, failing, resumed, resets, credentials }: Claim): string =>
+  [runner, rank, held, left, failing, resumed, resets, credentials, codes].join();

@@ -87,6 +87,7 @@ export class Runner {
       wait: remaining(reported.waitMs),
       pace: reported.pace || undefined,
       resets: reported.resets || undefined,
+      credentials: reported.credentials || undefined,
       failing: reported.failing || undefined,
       resumed: reported.resumed || undefined,
     };

@@ -7,6 +7,7 @@ import { type Claim, ClaimIndex, elect, OTHER_PROVIDERS, Rank, yielding } from '
 import { Ledger, type Report } from '../../sources/ledger.js';
 import { resultsIdOf } from '../../sources/records.js';
 import type { Registry } from '../../streams/registry.js';
+import { CachedAccounts } from './cached-accounts.js';
 import { Pauses } from './pauses.js';
 import { ResultRecords } from './result-records.js';
 import { type Candidacy, Runner } from './runner.js';
@@ -54,6 +55,7 @@ export class SourceRunners implements TimerOwner {
   readonly pauses: Pauses;
   readonly demand: StreamDemand;
   coverage: readonly SourceCoverage[] = [];
+  private readonly accounts: CachedAccounts;
   private readonly runners = new Map<Peer, Runner>();
   private missingSince = new Map<string, number>();
   private readonly timer = new Timer(this);
@@ -72,6 +74,7 @@ export class SourceRunners implements TimerOwner {
     private readonly date: () => number,
   ) {
     this.demand = new StreamDemand(core);
+    this.accounts = new CachedAccounts(core, registry);
     this.records = new SavedRecords(core, (id) => this.recordChanged(id));
     this.results = new ResultRecords(core, (id) => this.recordChanged(id));
     this.pauses = new Pauses(core, this.ledger, this.records, date);
@@ -273,6 +276,7 @@ export class SourceRunners implements TimerOwner {
     const local = this.localClaims(remote, now);
     this.ledger.observe([{ node: '', at: now, claims: local }, ...others], now);
     cluster?.publish(local);
+    this.accounts.observe([...local, ...remote]);
     for (const runner of this.runners.values()) {
       if (runner.closedAt !== undefined) continue;
       // A node that has not joined does not know the pauses of the others.

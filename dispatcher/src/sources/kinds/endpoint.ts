@@ -1,9 +1,8 @@
 // What HTTP and WebSocket sources have in common: a URL, headers, a query and limits.
 
-import { writeJson } from '@trunkline/proto/internal';
 import { hashOf } from '../../core/hash.js';
 import { either, section } from '../../options/containers.js';
-import { asDictionary, asList, type Dictionary, type Path } from '../../options/json.js';
+import { asDictionary, type Dictionary, type Path } from '../../options/json.js';
 import type { ValueOf } from '../../options/option.js';
 import { choice, duration, durationOrZero, fileText, flag, nonEmpty, pathText, size } from '../../options/values.js';
 import type { ModuleDefinition } from '../module-code.js';
@@ -76,28 +75,7 @@ export const FILE_OPTIONS = [['module'], ['tls', 'caFile'], ['tls', 'certificate
 export type EndpointDefinition = Omit<ValueOf<typeof endpointOptions>, 'query' | 'silence'> & {
   readonly url: string;
   readonly query?: readonly string[];
-  /** What the source sends apart from credentials. It may change what the source returns. */
-  readonly settings?: readonly string[];
 };
-
-/**
- * Lists what a source sends apart from credentials, which are the values of placeholders and the Authorization header
- * (RFC 9110, section 11.6.2).
- * @param literal The entry of `sources` without the values of its placeholders.
- * @param key The option with the URL.
- */
-export function settingsOf(literal: Dictionary, key: string): string[] {
-  const entriesOf = (option: string) => Object.entries(asDictionary(literal[option]));
-  const headers = entriesOf('headers').map(([name, value]) => [name.toLowerCase(), value] as const);
-  const [, ...inUrl] = String(literal[key]).split(/[?&]/);
-  return [
-    ...headers.filter(([name]) => name !== 'authorization').map(([name, value]) => `${name}: ${value}`),
-    ...inUrl,
-    ...entriesOf('query').map(([name, value]) => `${name}=${value}`),
-    ...entriesOf('options').map(([name, value]) => `option ${name}=${value}`),
-    ...asList(literal.open).map((message, index) => `open ${index} ${writeJson(message)}`),
-  ].sort();
-}
 
 /** Checks the URL at `key`, and the headers. The error messages never quote the URL, because it may contain a key. */
 export function checkEndpoint(problems: Problems, at: Path, given: Dictionary, key: string, scheme: string): void {

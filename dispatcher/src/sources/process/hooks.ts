@@ -56,9 +56,9 @@ export class Hooks {
     return this.hooks[name] !== undefined;
   }
 
-  /** Calls the module's function again if its instance has failed or its options have changed. */
+  /** Calls the module's function again if its instance has failed. */
   async request(request: SourceRequest): Promise<SourceRequest> {
-    if (this.instance?.isOutdated) {
+    if (this.instance?.fault !== undefined) {
       this.starting ??= this.start().finally(() => {
         this.starting = undefined;
       });

@@ -25,11 +25,16 @@ export function canMove(previous: SourceServiceDefinition, next: SourceServiceDe
   return [previous, next].every((each) => each.kind !== 'command' || each.every !== undefined || selectsItems(each));
 }
 
+/** Whether the stream is a request with `once` that another source cannot repeat or continue. */
+export const isUnrepeatable = (service: SourceServiceDefinition, outlet: Outlet): boolean =>
+  isOnce(service) && (service.retry === false || outlet.hasDelivered);
+
+export const INTERRUPTED = 'a reload has changed the source of the request';
+
 /** Attaches a stream to its new source. Returns undefined if that has ended the stream. */
 export function rejoin(source: SharedSource, service: SourceServiceDefinition, outlet: Outlet): Leave | undefined {
-  // A reload interrupts a request with `once`, and an answer cannot continue in a second response.
-  if ('once' in service && service.once && (service.retry === false || outlet.hasDelivered)) {
-    outlet.fail('a reload has changed the source of the request');
+  if (isUnrepeatable(service, outlet)) {
+    outlet.fail(INTERRUPTED);
     return undefined;
   }
   outlet.wasMoved = true;

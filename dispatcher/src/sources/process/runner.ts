@@ -12,11 +12,11 @@ import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
-import { adoptCaching, canMove, isOnce, rejoin } from './reload.js';
+import { adoptCaching, canMove, INTERRUPTED, isOnce, isUnrepeatable, rejoin } from './reload.js';
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
-import { type Leave, type Source, type SourceContext, SourceStatistics } from './source.js';
+import { type Leave, type Source, type SourceContext, SourceStatistics, Timeout } from './source.js';
 import { StoredState } from './stored-state.js';
 
 // `trunkline sources` serializes its reloads with this class.
@@ -27,13 +27,16 @@ export { trySource } from './trial.js';
 interface Running {
   /** Names the source in the messages to the dispatchers. */
   readonly id: string;
-  readonly definition: { readonly kind: string };
+  readonly definition: Parameters<typeof fingerprintOf>[0];
   readonly statistics: SourceStatistics;
   readonly source: AnySource;
 }
 
 /** An entry of `sources`, which services share. */
 interface Shared extends Running {
+  readonly definition: SourceDefinition;
+  /** The calls that it may finish after a reload has replaced its credentials. */
+  readonly finishing: Promise<void>[];
   readonly source: SharedSource;
 }
 
@@ -53,6 +56,7 @@ interface Tenure extends Stake {
   credentials: number;
 }
 
+const NEW_CREDENTIALS = 'waiting for the first response with the new credentials';
 /** The value of `Standing.pace` for the normal rate. */
 const FULL_PACE = 1000;
 const NO_LIMITS: Standing = { left: 0, pauseMs: 0, waitMs: 0, pace: 0 };
@@ -114,7 +118,8 @@ export class SourceRunner implements Reporter {
       const definition = wanted.get(code);
       if (definition === undefined || !this.adapt(served, definition, String(code) === outdated)) this.withdraw(served);
     }
-    for (const [name, running] of previous) if (this.shared.get(name) !== running) this.closeSource(running);
+    for (const [name, running] of previous)
+      if (this.shared.get(name) !== running) this.closeSource(running, running.finishing);
     for (const service of services) {
       if (this.services.has(service.code)) continue;
       this.services.set(service.code, { definition: service, running: this.sourceOf(service), outlets: new Map() });
@@ -164,7 +169,7 @@ export class SourceRunner implements Reporter {
     const previous = standing === undefined ? old?.source : undefined;
     const source = openSource(definition, { context, statistics, permit, saved, savedBudget, results, previous });
     if (standing !== undefined) source.inherit?.(standing);
-    return { id: name, definition, statistics, source };
+    return { id: name, definition, statistics, source, finishing: [] };
   }
 
   private sourceOf(definition: SourceServiceDefinition): Running {
@@ -173,7 +178,9 @@ export class SourceRunner implements Reporter {
     // The name of an entry in `sources` cannot start with a digit.
     const id = String(definition.code);
     const statistics = new SourceStatistics(definition.name, context);
-    const { grants: permit, saved, results } = this.tenureOf(id, definition.name);
+    const tenure = this.tenureOf(id, definition.name);
+    const { grants: permit, saved, results } = tenure;
+    tenure.credentials = fingerprintOf(definition);
     return {
       id,
       definition,
@@ -272,10 +279,20 @@ export class SourceRunner implements Reporter {
       { service: previous, source: running.definition },
       { service: definition, source: served.running.definition },
     );
+    const hasNewCredentials =
+      isOutdated && fingerprintOf(running.definition) !== fingerprintOf(served.running.definition);
+    const mayFinish = hasNewCredentials && shared !== undefined && isDeepStrictEqual(previous, definition);
     for (const [outlet, leave] of [...outlets]) {
+      if (mayFinish && isUnrepeatable(definition, outlet) && !outlet.isStale) {
+        outlets.set(outlet, this.letFinish(running as Shared, outlet, leave));
+        continue;
+      }
       leave();
       outlets.delete(outlet);
       outlet.isOutdated ||= isOutdated && outlet.hasWorked;
+      // The values may belong to another account.
+      if (hasNewCredentials && outlet.hasWorked && !outlet.isStale)
+        outlet.setProblem(running.statistics.reason(NEW_CREDENTIALS));
       // A stream that has been moved is attached synchronously to every kind of source.
       const joined = rejoin(served.running.source as SharedSource, definition, outlet);
       if (outlet.subscription.over) joined?.();
@@ -283,6 +300,23 @@ export class SourceRunner implements Reporter {
     }
     if (shared === undefined && !isRenewed) this.closeSource(running);
     return true;
+  }
+
+  /** Leaves a call with the former credentials, so that a rotation does not fail it. Its answer must begin within `timeout`. */
+  private letFinish({ definition, finishing }: Shared, outlet: Outlet, leave: Leave): Leave {
+    const limit = new Timeout(this.context.timers, () => outlet.hasDelivered || outlet.fail(INTERRUPTED));
+    limit.start(definition.timeout);
+    let finish = () => {};
+    finishing.push(
+      new Promise((resolve) => {
+        finish = resolve;
+      }),
+    );
+    return () => {
+      limit.stop();
+      leave();
+      finish();
+    };
   }
 
   private withdraw({ definition, provided, running }: Served): void {
@@ -305,8 +339,8 @@ export class SourceRunner implements Reporter {
     );
   }
 
-  private closeSource({ source }: Running): void {
-    const closed = Promise.resolve(source.close());
+  private closeSource({ source }: Running, after: readonly Promise<void>[] = []): void {
+    const closed = after.length > 0 ? Promise.all(after).then(() => source.close()) : Promise.resolve(source.close());
     this.closing.add(closed);
     void closed.then(() => this.closing.delete(closed));
   }

@@ -36,10 +36,7 @@ export type Leave = () => void;
 export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> {
   /** @throws TrunklineError if the stream cannot be served. */
   join(service: Service, outlet: Outlet): Joined;
-  /**
-   * Takes over a definition that differs only in credentials or limits, and keeps its connections, results and
-   * schedules. Returns false for any other change.
-   */
+  /** Takes over new limits, and keeps its connections, results and schedules. Returns false for any other change. */
   renew?(definition: never): boolean;
   /** What is left of the source's limits, for the next runner. */
   readonly standing?: Standing;

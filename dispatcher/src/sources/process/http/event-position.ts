@@ -18,6 +18,7 @@ interface Saved {
   readonly at: number;
   readonly startsWithValues: boolean;
   readonly selection?: string;
+  readonly credentials?: number;
 }
 
 /** The `Last-Event-ID` of one event stream, which outlives its connections and its process. */
@@ -34,11 +35,13 @@ export class EventPosition {
    * @param saved Undefined if no other process can continue the stream.
    * @param request Identifies the stream. It can contain secrets.
    * @param selection The options that shape the values. After a change, the retained values must be fetched again.
+   * @param credentials Their fingerprint. An ID belongs to the account that has received it.
    */
   constructor(
     private readonly saved: SavedState | undefined,
     request: string,
     selection = '',
+    private readonly credentials = 0,
   ) {
     this.name = `event ${digestOf(request)}`;
     this.selection = digestOf(selection);
@@ -51,8 +54,14 @@ export class EventPosition {
   restore(needsValues: boolean): boolean {
     const text = this.saved?.get(this.name);
     if (text === undefined) return false;
-    const { id, at, startsWithValues, selection = this.selection } = JSON.parse(text) as Saved;
-    if (selection !== this.selection) return false;
+    const {
+      id,
+      at,
+      startsWithValues,
+      selection = this.selection,
+      credentials = this.credentials,
+    } = JSON.parse(text) as Saved;
+    if (selection !== this.selection || credentials !== this.credentials) return false;
     if (Date.now() - at > MAX_SAVED_AGE || (needsValues && startsWithValues)) return false;
     this.id = id;
     this.startsWithValues = startsWithValues;
@@ -96,7 +105,13 @@ export class EventPosition {
   save(): void {
     const { id, startsWithValues, saved, name } = this;
     const isSaved = id !== '' && id.length <= MAX_SAVED_ID;
-    const value: Saved = { id, at: Date.now(), startsWithValues, selection: this.selection };
+    const value: Saved = {
+      id,
+      at: Date.now(),
+      startsWithValues,
+      selection: this.selection,
+      credentials: this.credentials,
+    };
     if (isSaved || saved?.get(name) !== undefined) saved?.set(name, isSaved ? JSON.stringify(value) : undefined);
   }
 }

@@ -1,6 +1,7 @@
 import { writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { declaresTable } from '../../kinds/selection.js';
+import { fingerprintOf } from '../credentials.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedReader } from '../feed/feed.js';
@@ -83,7 +84,12 @@ export class EventStream implements FeedReader {
     // An answer and a table are complete only from the start of a response.
     const isSaved = !service.once && this.sendsId && !declaresTable(service.messages);
     const request = writeJson([service.code, addressOf(definition, target)])!;
-    this.position = new EventPosition(isSaved ? client.saved : undefined, request, writeJson(service.messages));
+    this.position = new EventPosition(
+      isSaved ? client.saved : undefined,
+      request,
+      writeJson(service.messages),
+      fingerprintOf(definition),
+    );
     this.origin = mayRestore ? 'unread' : 'own';
     this.valueWait = new Timeout(context.timers, () => this.fetchValues());
     this.feed.start();

@@ -10,19 +10,11 @@ export class ModuleInstance {
   hooks: SourceHooks = {};
   /** An error that no hook has thrown, such as an unhandled rejection. The state of the instance is then unknown. */
   fault: { readonly error: unknown } | undefined = undefined;
-  private readonly options: SourceModuleContext['options'];
 
   constructor(
     private readonly context: SourceModuleContext,
     private readonly report: OnFault,
-  ) {
-    this.options = context.options;
-  }
-
-  /** Whether the instance has failed, or may have copied options that have changed since. */
-  get isOutdated(): boolean {
-    return this.fault !== undefined || this.options !== this.context.options;
-  }
+  ) {}
 
   async start(module: ModuleDefinition): Promise<void> {
     const url = await this.run(() => urlToImport(module));
@@ -47,9 +39,7 @@ export class ModuleInstance {
 
 function detached(context: SourceModuleContext): SourceModuleContext {
   return {
-    get options() {
-      return context.options;
-    },
+    options: context.options,
     state: context.state,
     // The promise of this function belongs to the module, so that its rejection is traced if the module ignores it.
     fetch: async (url, init) => outsideModule(() => context.fetch(url, init)),

@@ -95,8 +95,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private readonly simulated: Transport | undefined = undefined;
   /** The token of each prepared request, by its headers. A module may have moved the token or changed its scheme. */
   private readonly tokens = new WeakMap<object, AccessToken>();
-  /** The options of the module. The object is replaced only if a value changes. */
-  private options: SourceModuleContext['options'] = {};
   private readonly tokenCheck: Timeout;
   private readonly state = {};
   private readonly closing = new AbortController();
@@ -124,7 +122,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.saved = saved;
     this.permit = permit;
     setMaxListeners(0, this.closing.signal);
-    this.oauth = previous?.oauth;
+    // A client certificate can be the credential of the login.
+    if (previous?.definition.tls?.cert === definition.tls?.cert) this.oauth = previous?.oauth;
     this.tokenCheck = new Timeout(context.timers, () => {
       if (permit.isValid) this.oauth!.keepAlive(this.requester!);
       this.tokenCheck.start(CHECK_TOKEN_EVERY);
@@ -132,7 +131,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.applyCredentials();
   }
 
-  /** Takes over new credentials and limits. Returns false if the definition differs in anything else. */
+  /** Takes over new limits. Returns false if the definition differs in anything else. */
   renew(definition: Definition): boolean {
     const { definition: old, agents, context } = this;
     if (!canRenew(old, definition)) return false;
@@ -165,9 +164,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   private applyCredentials(): void {
-    const { definition } = this;
-    if (!isDeepStrictEqual(definition.options ?? {}, this.options)) this.options = definition.options ?? {};
-    const { oauth } = definition;
+    const { oauth } = this.definition;
     if (!isDeepStrictEqual(oauth, this.oauth?.definition))
       this.oauth = oauth && new OAuth(oauth, this.context, this.statistics);
     if (this.oauth !== undefined) this.oauth.onLoginDue = () => this.onLoginDue();
@@ -212,11 +209,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const unavailable = (name: string) => () => {
       throw new Error(`context.${name} is not available for this kind of service`);
     };
-    const options = () => this.options;
     const given: SourceModuleContext = {
-      get options() {
-        return options();
-      },
+      options: definition.options ?? {},
       state: this.state,
       fetch: (url, init) => this.fetch(url, init),
       pause: (ms) => this.queue.obey({ action: 'pause', problem: '', pause: Number(ms) || 'unknown' }),
@@ -365,7 +359,8 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     const jar = this.tokens.get(headers)?.value;
     if (response.cookies === undefined || !(jar instanceof CookieJar)) return;
     jar.update(response, url, this.context.clock.now());
-    for (const [index, secret] of jar.secrets.entries()) this.context.hide?.(secret, `${this.statistics.name} ${index}`);
+    for (const [index, secret] of jar.secrets.entries())
+      this.context.hide?.(secret, `${this.statistics.name} ${index}`);
   }
 
   /**

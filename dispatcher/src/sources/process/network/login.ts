@@ -66,7 +66,12 @@ export function describeRefusal(definition: OAuthDefinition, answer: TokenAnswer
 }
 
 /** Returns the lifetime of the token, in ms. Without a stated one, the token is used until it is rejected. */
-export function lifetimeOf({ expiresIn }: OAuthDefinition, answer: TokenAnswer, value: AccessToken['value'], advise: (text: string) => void): number {
+export function lifetimeOf(
+  { expiresIn }: OAuthDefinition,
+  answer: TokenAnswer,
+  value: AccessToken['value'],
+  advise: (text: string) => void,
+): number {
   const stated = parseDuration(expiresIn) ?? 1000 * Number(textAt(expiresIn ?? '/expires_in', answer));
   if (stated > 0) return stated;
   if (expiresIn !== undefined) advise(NO_LIFETIME);

@@ -116,7 +116,10 @@ export class FeedConnection {
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
       .on('upgrade', ({ headers }) =>
-        client.keepCookies(request, { cookies: headers['set-cookie'], header: (name) => headers[name]?.toString() ?? null }),
+        client.keepCookies(request, {
+          cookies: headers['set-cookie'],
+          header: (name) => headers[name]?.toString() ?? null,
+        }),
       )
       .on('open', () => {
         client.upgraded();

@@ -95,11 +95,6 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     return this.client.definition;
   }
 
-  /** New credentials apply to the next connection. */
-  renew(definition: WebSocketSourceDefinition): boolean {
-    return this.client.renew(definition);
-  }
-
   /**
    * Attaches a stream to its topic.
    * @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED.
