@@ -91,7 +91,7 @@ test('a rule renews the token for a response or a message, with backoff if every
   const expired = documentOf({ error: 'expired' });
   for (const isMessage of [false, true]) {
     const clients = new SimulatedClients();
-    const client = clients.open({ oauth, errors });
+    const client = clients.open({ oauth: { ...oauth, refusalWait: '0s' }, errors });
     const verdicts = [];
     for (let count = 0; count < 3; count++) {
       const request = await clients.prepare(client);

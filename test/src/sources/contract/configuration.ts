@@ -54,7 +54,8 @@ function endpointOf(scenario: Scenario, { hasNewKey, hasNewLimit }: Settings): o
     ...(scenario.kind === 'websocket'
       ? { websocket: `ws://${HOST}`, dialEvery: `${DIAL_EVERY}ms` }
       : { http: `http://${HOST}`, budget: `${budgetOf(scenario)}/${PERIOD / 1000}s` }),
-    ...(scenario.hasOAuth && { oauth: { url: `http://${HOST}${TOKEN_PATH}`, form } }),
+    // This server rejects valid tokens at random. The scenarios with a password have the default wait.
+    ...(scenario.hasOAuth && { oauth: { url: `http://${HOST}${TOKEN_PATH}`, form, refusalWait: '0s' } }),
     ...(scenario.password && { oauth: loginOf(scenario) }),
     headers: { 'x-key': hasNewKey ? 'second-key' : 'first-key' },
     maxBody: hasNewLimit ? '2MiB' : '1MiB',
