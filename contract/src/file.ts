@@ -1,6 +1,7 @@
 // Converts a contract to the file that a dispatcher includes.
 import { messageOf, TrunklineError } from '@trunkline/proto/internal';
 import { isService } from './definitions.js';
+import { type Converter, type Json, jsonSchemaOf, type Side, withoutDefaults } from './json-schema.js';
 import type { Schema } from './schema.js';
 import type { Contract, Kind, Service, Settings } from './service.js';
 
@@ -25,11 +26,6 @@ export interface ContractFile {
   readonly contract: 1;
   readonly services: { readonly [name: string]: DescribedService };
 }
-
-type Side = 'input' | 'output';
-type Json = Record<string, unknown>;
-/** The extension that Standard JSON Schema adds to a schema. */
-type Converter = { readonly jsonSchema?: Record<Side, (options: { target: string; libraryOptions?: Json }) => Json> };
 
 /** Whether a value is the result of `defineContract`, from any copy of this package. */
 export function isContract(value: unknown): value is Contract {
@@ -72,7 +68,8 @@ function describeService(service: Service, warn: (message: string) => void): Des
       const problem = `${name}.${part} has no JSON Schema (${messageOf(error).split('\n')[0]})`;
       const advice = hasZodDate(schema!, side) ? '. JSON cannot carry a date: use z.iso.datetime() instead' : '';
       if (kind === 'push' && part === 'params') throw invalid(`${problem}, which a pushed service needs${advice}`);
-      const effect = part === 'params' ? 'only the provider checks them' : 'OpenAPI does not describe it';
+      const unbounded = kind === 'queue' ? '' : ', and the dispatcher removes no undeclared fields';
+      const effect = part === 'params' ? 'only the provider checks them' : `OpenAPI does not describe it${unbounded}`;
       warn(`${problem}, so ${effect}${advice}`);
       return true;
     }
@@ -102,21 +99,6 @@ function checkParams({ name, perUser }: Service, { type = 'object', properties =
     throw invalid(`${name} is per user, so the dispatcher sets the param "user": remove it from the schema`);
 }
 
-/** Valibot converts a loose object like any other, so a dispatcher would refuse its undeclared fields. */
-const valibotOptions = {
-  overrideSchema: ({ valibotSchema, jsonSchema }: Record<'valibotSchema' | 'jsonSchema', Json>) =>
-    valibotSchema.type === 'loose_object' ? { ...jsonSchema, additionalProperties: {} } : undefined,
-};
-
-function jsonSchemaOf(schema: Schema, side: Side): Json {
-  const { vendor, jsonSchema } = schema['~standard'] as Schema['~standard'] & Converter;
-  if (jsonSchema === undefined) throw new Error(`this ${vendor} schema does not implement Standard JSON Schema`);
-  const options = { target: 'draft-2020-12', ...(vendor === 'valibot' && { libraryOptions: valibotOptions }) };
-  // The copy also proves that the file can hold the schema.
-  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(jsonSchema[side](options)));
-  return converted;
-}
-
 /**
  * Whether zod reports a date among the parts that it cannot convert. This is a separate conversion, because a version
  * of zod without the callback takes it as permission to omit those parts.
@@ -137,33 +119,4 @@ function hasZodDate(schema: Schema, side: Side): boolean {
     // The caller reports the failure of the first conversion.
   }
   return hasDate;
-}
-
-/** Keywords whose value maps names to subschemas. */
-const NAMED = ['properties', 'patternProperties', 'dependentSchemas', '$defs', 'definitions'];
-/** Keywords whose value is a subschema or a list of subschemas. */
-const NESTED = [
-  ...['items', 'prefixItems', 'contains', 'unevaluatedItems'],
-  ...['additionalProperties', 'propertyNames', 'unevaluatedProperties'],
-  ...['anyOf', 'oneOf', 'allOf', 'not', 'if', 'then', 'else'],
-];
-
-/**
- * Removes defaults, because a library writes the current result of a computed one. Visits only subschemas, because a
- * property can be named `default`.
- */
-function withoutDefaults(schema: unknown, path: string, dropped: string[]): unknown {
-  if (Array.isArray(schema)) return schema.map((each) => withoutDefaults(each, path, dropped));
-  if (typeof schema !== 'object' || schema === null) return schema;
-  const { default: _, ...rest } = schema as Json;
-  if ('default' in schema && !dropped.includes(path)) dropped.push(path);
-  for (const keyword of NAMED.filter((each) => each in rest)) {
-    const named = Object.entries(rest[keyword] as Json);
-    rest[keyword] = Object.fromEntries(
-      named.map(([name, each]) => [name, withoutDefaults(each, `${path}.${name}`, dropped)]),
-    );
-  }
-  for (const keyword of NESTED.filter((each) => each in rest))
-    rest[keyword] = withoutDefaults(rest[keyword], path, dropped);
-  return rest;
 }

@@ -37,6 +37,7 @@ export { MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';
 export { type Address, formatAddress, parseAddress } from './transports/address.js';
 export { Waiters } from './waiters.js';
 export { warnOnce } from './warn-once.js';
+export { bodyIdOf } from './wire/body-id.js';
 export { applyDelta, createDelta, matchLength } from './wire/fossil-delta.js';
 export {
   BatchError,

@@ -1,4 +1,4 @@
-import { Fifo, Flag, isData, OFFSET, type Session, sameBytes } from '@trunkline/proto/internal';
+import { Fifo, Flag, isData, OFFSET, readU32, type Session, sameBytes } from '@trunkline/proto/internal';
 
 /** Bytes that are sent from one backlog before the next has its turn. */
 const TURN_BYTES = 64 * 1024;
@@ -37,6 +37,10 @@ export class Backlogs {
 
   of(line: number): Backlog | undefined {
     return this.byLine.size === 0 ? undefined : this.byLine.get(line);
+  }
+
+  hasCode(code: number): boolean {
+    return [...this.byLine.values()].some(({ last }) => last !== undefined && readU32(last, OFFSET.code) === code);
   }
 
   markInitial(backlog: Backlog): void {

@@ -22,6 +22,8 @@ export interface PushOptions extends Partial<Pick<Meta, 'key' | 'tag' | 'attrs' 
   readonly signal?: AbortSignal;
   /** @internal The dispatcher refuses the push unless this describes its service (PROTOCOL.md §47). */
   readonly declared?: string;
+  /** @internal The ID of the body to which the event keeps (PROTOCOL.md §51). */
+  readonly bodyId?: number;
 }
 
 /** What the dispatcher reports for an event that it has accepted. */

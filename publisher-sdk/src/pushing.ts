@@ -45,6 +45,7 @@ const known = new KnownOptions<PushOptions>('push', {
   timeoutMs: true,
   signal: true,
   declared: true,
+  bodyId: true,
 });
 
 const encoder = new MessageEncoder();
@@ -114,14 +115,14 @@ export class Pushing {
   }
 
   private encode(body: unknown, options: Lenient<PushOptions>): Content {
-    const { key, tag, attrs, contentType, declared = '' } = options;
+    const { key, tag, attrs, contentType, declared = '', bodyId = 0 } = options;
     text('declared', declared);
     const params = encodeParams(options.params);
     const bytes = new Uint8Array(encoder.encode(body, { key, tag, attrs, contentType }, this.log));
     const { metaLength, flags } = encoder;
     encoder.write(bytes, 0);
     const json = options.json === true || (flags & Flag.JSON) !== 0;
-    return { params, meta: bytes.subarray(0, metaLength), body: bytes.subarray(metaLength), json, declared };
+    return { params, meta: bytes.subarray(0, metaLength), body: bytes.subarray(metaLength), json, declared, bodyId };
   }
 
   private checkCapacity(): void {

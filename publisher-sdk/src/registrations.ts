@@ -12,6 +12,8 @@ export interface Registration {
   readonly declaresTable: boolean;
   /** Whether the handler needs the field `declared` of its requests. */
   readonly needsDeclaration: boolean;
+  /** The ID of the body to which the handler keeps, or 0. */
+  readonly bodyId: number;
   /** Whether the handler has waited for `drained` during its initial responses, so that they need no large buffer. */
   waitsForCredit: boolean;
   /** Whether the log has a warning that the handler loses responses. */
@@ -29,7 +31,7 @@ export class Registrations {
    * @throws TrunklineError HANDLER_EXISTS if the codes duplicate or partly overlap another registration, or
    * OPTION_INVALID.
    */
-  add(codes: Codes, handler: Handler, declaresTable = false, needsDeclaration = false): Registration {
+  add(codes: Codes, handler: Handler, declaresTable = false, needsDeclaration = false, bodyId = 0): Registration {
     if (typeof handler !== 'function') throw new TrunklineError('OPTION_INVALID', 'a handler must be a function');
     const { from, to } = typeof codes === 'number' ? { from: codes, to: codes } : codes;
     if (!isCode(from) || !isCode(to) || from > to)
@@ -43,6 +45,7 @@ export class Registrations {
       handler,
       declaresTable,
       needsDeclaration,
+      bodyId,
       waitsForCredit: false,
       hasWarned: false,
     };

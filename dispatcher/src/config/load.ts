@@ -10,6 +10,7 @@ import { buildConfiguration } from './build.js';
 import { checkSchema } from './check-schema.js';
 import { checkDuplicates } from './contracts/duplicates.js';
 import { Contracts } from './contracts/include.js';
+import { checkRoleFilters } from './contracts/role-filters.js';
 import { JsonDocument } from './document.js';
 import { describeFileError } from './file-errors.js';
 import { checkCurve, readKeyFile } from './key-files.js';
@@ -53,7 +54,11 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     checkRefreshTokens(document);
     checkAccess(document, files, names, checkCurve(document, files));
   }
-  if (document.problems.length > 0) throw new ConfigurationError(placeholders.redact(document.problems).sort(byPlace));
+  const refuseProblems = () => {
+    const { problems } = document;
+    if (problems.length > 0) throw new ConfigurationError(placeholders.redact(problems).sort(byPlace));
+  };
+  refuseProblems();
   const input = document.value as ConfigurationInput;
   const { hidden } = placeholders;
   const served = ownSourceServices(document, placeholders).map((service) => ({
@@ -61,20 +66,27 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     cache: input.defaults?.cache,
     loadWait: input.defaults?.loadWait,
     ...service,
+    ...contracts.bodyOf(service.code),
     limits: { ...input.defaults?.limits, ...service.limits },
   }));
   checkSavedResults(document);
   const sourceServices = configuredSources(input.services);
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);
   const sourcesHash = input.cluster && sourcesFingerprint(input.sources ?? {}, input.services, placeholders);
+  const built = buildConfiguration(input, files, names);
   const configuration = {
-    ...buildConfiguration(input, files, names),
+    ...built,
+    services: built.services.map((each) =>
+      each.from === each.to ? { ...each, ...contracts.bodyOf(each.from) } : each,
+    ),
     ...(sources && { sources }),
     ...(sourceServices.length > 0 && { sourceServices }),
     ...(sourcesHash && { sourcesHash }),
     ...(names.used.size > 0 && { namesInRoles: [...names.used] }),
     ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
+  checkRoleFilters(document, configuration);
+  refuseProblems();
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
   const findings = options.production && findingsOf(document, { input, configuration, literalAt });

@@ -126,7 +126,7 @@ export class SourcesFile {
     };
     const placeholders = new Placeholders(document, options);
     const files = new ReferencedFiles(document, options);
-    const { indexes } = new Contracts(document, options);
+    const included = new Contracts(document, options);
     if (value !== undefined) checkSchema(document, validate);
     if (isObject(value)) {
       sourceSettings.check(value, [], (at, message) => document.report(at, message));
@@ -135,8 +135,13 @@ export class SourcesFile {
     const { problems } = document;
     if (problems.length > 0) throw new ConfigurationError(placeholders.redact(problems).sort(byPlace), this.file);
     const { sources = {}, services: entries, defaults, log } = value as ConfigurationInput;
-    const services = entries.map((entry, index) => (indexes.has(index) ? { ...defaults, ...entry } : entry));
-    const definition = buildSources(sources, services, files, placeholders);
+    const services = entries.map((entry, index) => (included.indexes.has(index) ? { ...defaults, ...entry } : entry));
+    const definition = buildSources(
+      sources,
+      services.map((each) => ({ ...each, ...included.bodyOf(each.code) })),
+      files,
+      placeholders,
+    );
     if (definition === undefined) {
       throw new ConfigurationError([{ path: '$.services', message: 'no service has a "source"' }], this.file);
     }

@@ -111,7 +111,7 @@ export class PushMessages {
     writeHeader(message, 0, message.length, header);
     message.set(meta, HEADER_BYTES);
     message.set(body, HEADER_BYTES + meta.length);
-    return target.event(params, message);
+    return target.event(params, message, fields.bodyId);
   }
 
   private answer({ session }: Peer, { code, line, sequence }: PushId, outcome: Receipt | TrunklineError): void {

@@ -1,10 +1,10 @@
-import { HEADER_BYTES, TrunklineError } from '@trunkline/proto/internal';
+import { HEADER_BYTES, OFFSET, TrunklineError, writeU53 } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 import type { Peer } from '../peers/peer.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
 import { pushParamsOf, unknownService } from './admission.js';
-import { notForwarded, notPushed, type PushedEvent } from './pushes.js';
+import { declaredEvent, notForwarded, notPushed, type PushedEvent } from './pushes.js';
 
 /** Upper bound of what a call to another cluster node adds to an event and its params, in bytes. */
 const CALL_OVERHEAD = HEADER_BYTES + 8;
@@ -59,9 +59,13 @@ export class PushTarget {
     throw user.principal.role.refusal(`may not post to ${code} with these params`);
   }
 
-  /** @throws TrunklineError MESSAGE_TOO_LARGE */
-  event(params: string, message: Uint8Array): PushedEvent {
-    const event = { params, message, perUser: this.perUser };
+  /**
+   * @param bodyId The ID of the body to which the sender has kept, or 0.
+   * @throws TrunklineError BODY_INVALID or MESSAGE_TOO_LARGE
+   */
+  event(params: string, message: Uint8Array, bodyId = 0): PushedEvent {
+    if (bodyId !== 0) writeU53(message, OFFSET.sequence, bodyId);
+    const event = { params, message: declaredEvent(this.service, message), perUser: this.perUser };
     const { maxMessage } = this.user.core.context.limits;
     if (sizeOf(event) <= maxMessage) return event;
     const problem = `the event and its params take ${sizeOf(event)} bytes, but session.maxMessage is ${maxMessage}`;

@@ -1,4 +1,5 @@
-import { OFFSET, TrunklineError, writeU32 } from '@trunkline/proto/internal';
+import { OFFSET, readU53, TrunklineError, writeU32, writeU53 } from '@trunkline/proto/internal';
+import { orMisfit } from '../bodies/boundary.js';
 import type { Core } from '../core/core.js';
 import { MIB } from '../options/units.js';
 import { checkMemoryFor } from '../streams/memory-shortage.js';
@@ -20,7 +21,7 @@ export const OFFER_INTERVAL = 50;
 export interface PushedEvent {
   /** The params that identify the stream, with one character per byte. */
   readonly params: string;
-  /** One RESPONSE, whose header is completed in place. */
+  /** One RESPONSE, whose header is completed in place. Until then, its sequence is the ID of the body that it keeps to. */
   readonly message: Uint8Array;
   /** Set if the event was posted to a per-user service. A reload or another node may disagree. */
   readonly perUser?: true | undefined;
@@ -42,6 +43,18 @@ export interface PushRouter {
   push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
   /** Makes one attempt for the events of one stream, and waits for its outcomes until the time `deadline`. */
   offer(code: number, events: readonly PushedEvent[], deadline: number): Promise<PushOutcome[]>;
+}
+
+/**
+ * Returns an event without its undeclared fields. The work is repeated only if the body has changed since, at a reload
+ * or on the way to another node.
+ * @throws TrunklineError BODY_INVALID
+ */
+export function declaredEvent({ boundary }: Service, message: Uint8Array): Uint8Array {
+  if (boundary === undefined || readU53(message, OFFSET.sequence) === boundary.id) return message;
+  const declared = boundary.message(message);
+  writeU53(declared, OFFSET.sequence, boundary.id);
+  return declared;
 }
 
 export const notPushed = (code: number, where = ''): TrunklineError =>
@@ -124,7 +137,11 @@ export class Pushes {
 
   private deliverRecorded(code: number, event: PushedEvent, backlog: Backlog): Receipt {
     const stream = this.registry.find(code, event.params);
-    if (stream !== undefined) return stream.isPushed ? this.deliver(stream, event.message, backlog) : ONLY_RECORDED;
+    if (stream !== undefined) {
+      const message = orMisfit(() => declaredEvent(stream.service, event.message));
+      if (!stream.isPushed || message instanceof TrunklineError) return ONLY_RECORDED;
+      return this.deliver(stream, message, backlog);
+    }
     const outcome = this.accept(code, event);
     return outcome === 'unowned' || outcome instanceof TrunklineError ? ONLY_RECORDED : outcome;
   }
@@ -145,10 +162,12 @@ export class Pushes {
     if (service.definition.perUser !== event.perUser) return otherUsers(service);
     if (service.placement?.isHere(code, event.params) === false) return 'unowned';
     if (!takesPosts(service)) return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
+    const message = orMisfit(() => declaredEvent(service, event.message));
+    if (message instanceof TrunklineError) return message;
     try {
       const backlog = this.backlogOf(service);
       const stream = this.registry.find(code, event.params) ?? this.open(service, code, event.params);
-      if (stream.isPushed) return take(stream, event.message, backlog);
+      if (stream.isPushed) return take(stream, message, backlog);
       stream.closeIfUnused();
       return 'unowned';
     } catch (error) {

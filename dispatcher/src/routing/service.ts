@@ -1,4 +1,5 @@
 import { MAX_DELAY } from '@trunkline/proto/internal';
+import type { BodySchema } from '../bodies/boundary.js';
 import type { ValueOf } from '../options/option.js';
 import type { serviceOptions } from '../options/tables/streams.js';
 import type { QueueName } from '../queues/declaration.js';
@@ -28,6 +29,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly providers: 'dynamic' | readonly string[];
   /** JSON Schema for the params of requests. If undefined, params are opaque bytes. */
   readonly params?: object | undefined;
+  /** The body that a contract declares for the responses. An edge leaves it to its central dispatcher. */
+  readonly body?: BodySchema;
   /** Set if the responses are pushed by a backend. `providers` is then empty. */
   readonly push?: true;
   /** Set if the dispatcher sets the param `user`, which `params` then does not describe. */

@@ -1,3 +1,4 @@
+import type { BodySchema } from '../bodies/boundary.js';
 import { section } from '../options/containers.js';
 import type { Dictionary, Path } from '../options/json.js';
 import type { Files, Table } from '../options/option.js';
@@ -23,6 +24,7 @@ export interface ServiceWithSource {
   readonly loadWait?: string | undefined;
   readonly providers?: unknown;
   readonly perUser?: boolean;
+  readonly body?: BodySchema;
   readonly limits?: { readonly maxKept?: unknown };
   readonly source?: ServiceSourceInput;
 }
@@ -110,6 +112,7 @@ function buildService(
     ...retry,
     ...((given.name === undefined ? loadWait !== undefined : loadWait === 0) && { loadWait }),
     ...(service.perUser && { perUser: true }),
+    ...(service.body !== undefined && { contractBody: service.body }),
     ...(given.once && serviceOptions.cache.read(service.cache) !== undefined && { isCached: true }),
     ...read(kind.service.options, maxSavedAge ? { ...given, maxSavedAge } : given),
     ...(saveResults && { saveResults }),

@@ -1,3 +1,5 @@
+import { TrunklineError } from '@trunkline/proto';
+import { type Boundary, orMisfit } from '../bodies/boundary.js';
 import { reviewStreamSkipping } from './delivery/skipping.js';
 import { type Adoption, adoptionOf } from './fate.js';
 import { leavePush } from './pushed.js';
@@ -44,6 +46,7 @@ export function adoptService(
   adoptCache(stream);
   adoptRetention(stream);
   stream.history?.chargeTo(service.totals);
+  if (adoption.hasOtherBody) adoptBody(stream, service.boundary);
   const changed = rehandled.has(service) || rehandled.has(previous) || previous.sendHandler !== service.sendHandler;
   if (service.sendHandler.joins) stream.failover?.close();
   else if (changed) keepOneUpstream(stream);
@@ -52,7 +55,7 @@ export function adoptService(
   if (outdated.length > 0) providerLost(stream, 'provider removed from the table', outdated[0]!.provider.label);
   if (stream.isPushed) adoptPushed(stream);
   else if (adoption.mustFetch) {
-    fetchState(stream);
+    fetchState(stream, adoption.hasOtherBody === true);
     // Subscribers may hold keys that the new table lacks, and whose deletion it therefore cannot pass on.
     if (!wasTable && stream.isTable && stream.hasBegun && stream.isAskedForRemovals) reportUnknownGap(stream);
   }
@@ -99,6 +102,31 @@ export function dropRetained(stream: Stream): void {
   if (stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
 }
 
+/** Removes from the retained responses the fields that a changed body does not declare. */
+export function adoptBody(stream: Stream, boundary: Boundary | undefined): void {
+  const { history: before, service, core } = stream;
+  if (before === undefined || boundary === undefined) return;
+  const declared: (Uint8Array | TrunklineError)[] = [];
+  let isSame = true;
+  before.visit(0, (message) => {
+    declared.push(orMisfit(() => boundary.message(message)));
+    isSame &&= declared.at(-1) === message;
+  });
+  if (isSame) return;
+  const messages = declared.filter((each): each is Uint8Array => !(each instanceof TrunklineError));
+  const isWhole = messages.length === declared.length;
+  const history = createHistory(before.keep, before.maxBytes, 0)!;
+  before.report(core.memory.retained, 0);
+  // A ring cannot have holes, so nothing is retained of responses that include a misfit.
+  for (const message of isWhole ? messages : []) history.add(message, 0, message.length, core.memory.retained);
+  history.inherit(isWhole ? before : undefined, stream.sequence);
+  history.chargeTo(service.totals);
+  stream.history = history;
+  service.owner.unread.update(stream);
+  // A subscriber's filter may have selected rows by a removed field, and no tombstones would follow for them.
+  if (stream.isTable && stream.isAskedForRemovals) reportUnknownGap(stream);
+}
+
 /** Starts logging the answer if the service has gained the option `cache`. */
 function adoptCache(stream: Stream): void {
   if (stream.answerLog !== undefined || stream.service.answers === undefined) return;
@@ -141,7 +169,7 @@ function beginCompleteness(stream: Stream): void {
 }
 
 /** Asks the providers to send their current state again. An upstream dispatcher sends its snapshot instead. */
-function fetchState(stream: Stream): void {
+function fetchState(stream: Stream, isOutdated: boolean): void {
   const history = stream.history!;
   const isDeclared = stream.upstreams.some(({ servedBy }) => servedBy === 'table');
   for (const upstream of stream.upstreams) {
@@ -153,7 +181,7 @@ function fetchState(stream: Stream): void {
   if (stream.served) return;
   stream.completeness!.invalidate();
   // The provider of a declared table answers only once it has its rows.
-  if (isDeclared) reportRefetch(stream, 'fetching the state again after a reload');
+  if (isDeclared || isOutdated) reportRefetch(stream, 'fetching the state again after a reload');
   reportEvictedKeys(stream);
   history.markComplete(stream.sequence);
 }

@@ -5,6 +5,7 @@ import { ParamsSchema } from '../params/params-schema.js';
 import { normalizeWithUser } from '../params/per-user.js';
 import type { Upstream } from '../providers/upstream.js';
 import type { Keep, ServiceDefinition } from '../routing/service.js';
+import { isStateMode } from './inheritance.js';
 import { lacksRemovals } from './retained/outdated-keys.js';
 import { isHistoryOf } from './retained/retention.js';
 import type { Stream } from './stream.js';
@@ -15,6 +16,8 @@ export interface Adoption {
   readonly outdated: readonly Upstream[];
   /** Whether the providers must send their current state again. */
   readonly mustFetch: boolean;
+  /** Whether the contract declares another body, which the retained responses may exceed or fall short of. */
+  readonly hasOtherBody?: boolean;
 }
 
 /**
@@ -29,7 +32,12 @@ export const changesUsers = ({ service }: Stream, next: ServiceDefinition): bool
 
 export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
   if (stream.command !== undefined && next.kind !== 'command') return 'otherKind';
-  return missesPosts(stream, before, next) ? 'missesPosts' : adoptionOf(stream, next);
+  if (missesPosts(stream, before, next)) return 'missesPosts';
+  const adoption = adoptionOf(stream, next);
+  if (sameValue(before?.body, next.body)) return adoption;
+  const isState =
+    stream.hasBegun && !next.push && isStateMode(stream.service.definitionUnder(next, stream.code).keep.mode);
+  return { ...adoption, mustFetch: adoption.mustFetch || isState, hasOtherBody: true };
 }
 
 export function adoptionOf(stream: Stream, next: ServiceDefinition): Adoption {

@@ -1,5 +1,6 @@
 // What a relayed service takes from its upstream dispatcher (PROTOCOL.md §48).
 import { type payload, TrunklineError } from '@trunkline/proto/internal';
+import { type BodySchema, Boundary } from '../bodies/boundary.js';
 import { ALL_KEYS, MAX_LAST_PER_KEY } from '../options/tables/streams.js';
 import { ParamsSchema } from '../params/params-schema.js';
 import { parsed } from '../params/query-fields.js';
@@ -33,6 +34,15 @@ export function reportedSchema(facts: ServiceFacts | undefined): Rule | undefine
   if (!facts?.params) return undefined;
   if (!schemas.has(facts)) schemas.set(facts, compiled(facts.params));
   return schemas.get(facts);
+}
+
+const boundaries = new WeakMap<ServiceFacts, Boundary>();
+
+/** Returns the body that the upstream dispatcher enforces. An edge applies it only to what it has retained before. */
+export function reportedBoundary(facts: ServiceFacts | undefined): Boundary | undefined {
+  if (!facts?.body) return undefined;
+  if (!boundaries.has(facts)) boundaries.set(facts, new Boundary(parsed(facts.body) as BodySchema));
+  return boundaries.get(facts);
 }
 
 /** A later release may use keywords that this one refuses. */

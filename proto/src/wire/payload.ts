@@ -94,6 +94,7 @@ export interface ServiceFacts {
   loadWaitMs?: number;
   deadlineMs?: number;
   params?: string;
+  body?: string;
 }
 /** @internal */
 export interface Routes {

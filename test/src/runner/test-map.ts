@@ -44,6 +44,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'dispatcher/src/http': [...dispatcher('http', 'commands', 'per-user', 'waiting'), 'monitoring'],
   'dispatcher/src/memory': ['dispatcher/memory'],
   'dispatcher/src/options': [...dispatcher('config', 'reload'), 'api'],
+  'dispatcher/src/bodies': [...dispatcher('contracts'), 'sources/declared-body'],
   'dispatcher/src/params': dispatcher('params', 'contracts', 'streams/params-schema'),
   'dispatcher/src/peers': dispatcher('peers', 'shutdown', 'streams', 'waiting'),
   'dispatcher/src/protocol': [BASIC, ...dispatcher('protocol', 'relay'), 'fuzz'],

@@ -130,6 +130,7 @@ export interface ClusterTerms {
   readonly requests?: number;
   /** Further services, which the simulation itself does not use. */
   readonly services?: readonly object[];
+  readonly contracts?: readonly string[];
   readonly nodeLimits?: { readonly patience: number };
 }
 
@@ -167,7 +168,10 @@ export class ClusterSimulation {
     const address = addressOf(name);
     const providers = this.terms.dialled === undefined ? [SOURCE] : 'dynamic';
     const service = { code: CODE, keep: this.keep, providers, probeAfter: '2s', resendAfter: '400ms' };
-    const configuration = configure([service, ...(this.terms.services ?? [])], { listen: [address] });
+    const configuration = configure([service, ...(this.terms.services ?? [])], {
+      listen: [address],
+      contracts: this.terms.contracts,
+    });
     const process = new SimProcess(this.world, address, { ...limits, ...this.terms.nodeLimits });
     const members = this.log.members(name, process);
     const dispatcher = new Dispatcher({

@@ -41,16 +41,20 @@ export class FeedSystem {
 
   private constructor(
     private readonly service: object,
-    private readonly sources: object,
+    private readonly settings: object,
   ) {}
 
   /**
    * @param options The options of the service, which reads an event stream unless they have a `source`.
    * @param shared Further options of the entries of `sources`.
+   * @param more Further settings of the dispatcher and the runner.
    */
-  static async start(options: object, shared: object = {}): Promise<FeedSystem> {
+  static async start(options: object, shared: object = {}, more: object = {}): Promise<FeedSystem> {
     const entries = { api: { ...sources.api, ...shared }, socket: { ...sources.socket, ...shared } };
-    const feed = new FeedSystem({ code: CODE, source: FEEDS['an event stream'], ...options }, entries);
+    const feed = new FeedSystem(
+      { code: CODE, source: FEEDS['an event stream'], ...options },
+      { sources: entries, ...more },
+    );
     await feed.startDispatcher();
     await feed.system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }]);
     await feed.startRunner();
@@ -90,7 +94,7 @@ export class FeedSystem {
   }
 
   private async startDispatcher(): Promise<void> {
-    await this.system.start(CENTRE, [{ ...this.service, providers: 'dynamic' }], { sources: this.sources });
+    await this.system.start(CENTRE, [{ ...this.service, providers: 'dynamic' }], this.settings);
   }
 
   private async startRunner(): Promise<void> {
@@ -99,7 +103,7 @@ export class FeedSystem {
     const provider = new Provider();
     provider.attach(connection);
     const runner = new SourceRunner(provider, silentLog, { clock, timers, io: this.io() });
-    runner.update(configure([this.service], { sources: this.sources }).sources!);
+    runner.update(configure([this.service], this.settings).sources!);
     this.running = { runner, connection };
     await this.advance(30_000);
   }

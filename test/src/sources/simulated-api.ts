@@ -86,13 +86,13 @@ export class SimulatedApi {
   private readonly timers = new Timers(this.clock);
   private readonly services: readonly HttpServiceDefinition[];
 
-  /** @param services The `source` of each service, without `name` and `path`, and optionally its `retry`. */
+  /** @param services The `source` of each service, without `name` and `path`, and optionally its `retry` and `contractBody`. */
   constructor(options: object, ...services: object[]) {
     const params = { properties: { id: { type: 'integer' } }, required: ['id'] };
     const input = {
       listen: ['tcp://127.0.0.1:0'],
       sources: { api: { http: 'http://127.0.0.1', ...options } },
-      services: services.map(({ retry, ...more }: { retry?: unknown }, at) => ({
+      services: services.map(({ retry, contractBody: _, ...more }: { retry?: unknown; contractBody?: object }, at) => ({
         code: at + 1,
         params,
         retry,
@@ -102,7 +102,10 @@ export class SimulatedApi {
     const bytes = new TextEncoder().encode(JSON.stringify(input));
     const built = parseConfiguration(bytes, { baseDirectory: '/' }).configuration.sources!;
     const definition = built.sources.api as HttpSourceDefinition;
-    this.services = built.services as HttpServiceDefinition[];
+    this.services = (built.services as HttpServiceDefinition[]).map((service, at) => {
+      const { contractBody } = services[at] as { contractBody?: object };
+      return { ...service, ...(contractBody && { contractBody }) };
+    });
     const log = { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) };
     const context = { clock: this.clock, timers: this.timers, log, redact: String };
     const client = new Client(definition, {

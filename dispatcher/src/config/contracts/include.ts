@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import type { BodySchema } from '../../bodies/boundary.js';
 import { hint } from '../../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, type Path } from '../../options/json.js';
 import type { ContractSchemas } from '../../routing/configuration.js';
@@ -28,6 +29,8 @@ const within = ({ document, path }: Place, key: string): Place => ({ document, p
 export class Contracts {
   /** The complete schemas of the served definitions. */
   readonly schemas: ContractSchemas[] = [];
+  /** The bodies that this dispatcher enforces, by code. */
+  private readonly bodies = new Map<unknown, BodySchema>();
   /** The codes of the services that an edge does not serve, by name. */
   readonly omitted = new Map<string, number>();
   /** The indexes of the entries that contracts define. */
@@ -52,6 +55,12 @@ export class Contracts {
     for (const definition of definitions) this.add(definition);
     this.addDeadLetterQueues();
     this.reportUnusedAdditions();
+  }
+
+  /** Returns the body of the service with this code, as a field to add to its definition. */
+  bodyOf(code: unknown): { readonly body?: BodySchema } {
+    const body = this.bodies.get(code);
+    return body === undefined ? {} : { body };
   }
 
   private get services(): unknown[] {
@@ -128,6 +137,7 @@ export class Contracts {
     const defined = { name, ...entryOf(service, supplier, defaults), ...(central && { providers: central.list }) };
     const index = this.put(defined, kind, place, (key) => (key === 'providers' ? central!.place : within(place, key)));
     if (kind === 'queue') this.limitAttempts(index);
+    else if (supplier !== 'relay') this.addBody(name, service, supplier, index);
     this.schemas.push({ code, ...(isObject(params) && { params }), ...(isObject(body) && { body }) });
   }
 
@@ -153,6 +163,17 @@ export class Contracts {
     for (const key of Object.keys(defined))
       if (!Object.hasOwn(added, key) && key !== 'name') document.relocate(['services', index, key], placeOf(key));
     return index;
+  }
+
+  private addBody(name: string, { code, kind, body }: ContractService, supplier: Supplier, index: number): void {
+    if (isObject(body)) this.bodies.set(code, body);
+    else if (body === undefined && (kind === 'call' || kind === 'command')) this.bodies.set(code, false);
+    else if (body === true && supplier === 'source') {
+      this.document.report(
+        ['services', index, 'source'],
+        `the body of "${name}" has no JSON Schema, so the undeclared fields of a source cannot be removed; define it with a schema that can be converted to JSON Schema`,
+      );
+    }
   }
 
   private limitAttempts(index: number): void {

@@ -47,6 +47,8 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
       /** Set for a service with `once` and `cache`. */
       readonly isCached?: true;
       readonly perUser?: true;
+      /** The JSON Schema of the body that a contract declares, or false if it declares that there is none. */
+      readonly contractBody?: object | false;
       /** The `loadWait` of a running command, in ms, unless it is the default. Another feed has it only if it is 0. */
       readonly loadWait?: number;
     } & (Kind extends {

@@ -17,6 +17,8 @@ export class LoadReporter {
   private phase: 'complete' | 'loading' | 'ending' = 'complete';
   private marker: 'unused' | 'owed' | 'sent' = 'unused';
   private basis: Basis = 'result';
+  /** Counts the reports after which the dispatcher may not have the values that were sent before. */
+  interruptions = 0;
 
   /** @param isBlocked Whether responses wait for credit. */
   constructor(
@@ -26,6 +28,7 @@ export class LoadReporter {
 
   /** Makes the dispatcher wait for the state, without a time limit. */
   begin(): void {
+    this.interruptions++;
     this.phase = 'loading';
     this.subscription.reportLoading!(true);
   }
@@ -54,6 +57,7 @@ export class LoadReporter {
    * @param isReplaced Whether no row is outdated, because the messages have no key or newer ones follow.
    */
   gap(isReplaced = false): void {
+    this.interruptions++;
     if (isReplaced && this.subscription.reportReplaced !== undefined) this.subscription.reportReplaced();
     else this.subscription.gap();
     if (this.phase === 'complete') this.phase = 'ending';

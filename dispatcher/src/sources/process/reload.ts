@@ -1,6 +1,6 @@
 // What a changed definition means for the running streams of a service.
 import { isDeepStrictEqual } from 'node:util';
-import { TrunklineError } from '@trunkline/proto';
+import { bodyIdOf, TrunklineError } from '@trunkline/proto/internal';
 import type { SourceServiceDefinition } from '../definitions.js';
 import { selectsItems } from '../kinds/command.js';
 import type { SharedSource } from './kinds.js';
@@ -8,6 +8,9 @@ import type { Outlet } from './outlet.js';
 import type { Leave } from './source.js';
 
 export const isOnce = (service: SourceServiceDefinition): boolean => 'once' in service && service.once === true;
+
+const sendsValues = (service: SourceServiceDefinition): boolean =>
+  service.kind !== 'command' || service.every !== undefined || selectsItems(service);
 
 /** Applies a change of `cache` in place. It affects only how a request ends, and is no reason to interrupt one. */
 export function adoptCaching(previous: SourceServiceDefinition, next: SourceServiceDefinition): void {
@@ -19,10 +22,11 @@ export function adoptCaching(previous: SourceServiceDefinition, next: SourceServ
 export function canMove(previous: SourceServiceDefinition, next: SourceServiceDefinition): boolean {
   // The dispatcher discards what it has retained when these options change.
   if (previous.kind !== next.kind || !isDeepStrictEqual(previous.retention, next.retention)) return false;
-  // The offer states whether the service answers calls.
+  // The offer states the body, and whether the service answers calls.
+  if (!isDeepStrictEqual(previous.contractBody, next.contractBody)) return false;
   if (previous.perUser !== next.perUser || isOnce(previous) !== isOnce(next)) return false;
   // The outlet does not know which values a command's plain lines have left behind.
-  return [previous, next].every((each) => each.kind !== 'command' || each.every !== undefined || selectsItems(each));
+  return sendsValues(previous) && sendsValues(next);
 }
 
 /** Whether the stream is a request with `once` that another source cannot repeat or continue. */
@@ -30,6 +34,10 @@ export const isUnrepeatable = (service: SourceServiceDefinition, outlet: Outlet)
   isOnce(service) && (service.retry === false || outlet.hasDelivered);
 
 export const INTERRUPTED = 'a reload has changed the source of the request';
+
+/** Returns the ID of the body to which a service's outlets keep, or 0. The plain lines of a command bypass them. */
+export const bodyIdFor = (service: SourceServiceDefinition): number =>
+  service.contractBody === undefined || !sendsValues(service) ? 0 : bodyIdOf(service.contractBody);
 
 /** Attaches a stream to its new source. Returns undefined if that has ended the stream. */
 export function rejoin(source: SharedSource, service: SourceServiceDefinition, outlet: Outlet): Leave | undefined {

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Provided, Provider, Subscription } from '@trunkline/publisher';
-import { askForDeclaration, declarationOf, markAsCall } from '@trunkline/publisher/internal';
+import { askForDeclaration, declarationOf, markAsCall, withBodyId } from '@trunkline/publisher/internal';
 import { changesValues } from '../changed-values.js';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import { createContext } from './context.js';
@@ -12,7 +12,7 @@ import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
-import { adoptCaching, canMove, INTERRUPTED, isOnce, isUnrepeatable, rejoin } from './reload.js';
+import { adoptCaching, bodyIdFor, canMove, INTERRUPTED, isOnce, isUnrepeatable, rejoin } from './reload.js';
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
@@ -130,6 +130,7 @@ export class SourceRunner implements Reporter {
     this.dispatchers.report();
     for (const [code, served] of this.services) {
       const handler = askForDeclaration((request: Subscription) => this.open(served, request));
+      if (served.provided === undefined) withBodyId(handler, bodyIdFor(served.definition));
       served.provided ??= this.provider.provide(code, isOnce(served.definition) ? markAsCall(handler) : handler);
     }
   }
@@ -271,6 +272,8 @@ export class SourceRunner implements Reporter {
     const shared = 'source' in definition ? this.shared.get(definition.source)! : undefined;
     adoptCaching(previous, definition);
     if (isDeepStrictEqual(previous, definition) && (shared ?? running) === running && !isAfresh) return true;
+    if (!isDeepStrictEqual(previous.contractBody, definition.contractBody))
+      this.stakes.get(running.id)?.results.get(definition.code)?.delete(undefined, Date.now());
     if (!canMove(previous, definition)) return false;
     served.definition = definition;
     const isRenewed = shared === undefined && !isAfresh && running.source.renew?.(definition as never);

@@ -1,4 +1,5 @@
-import { Flag, OFFSET, singleMessage, Type, writeU32, writeU53 } from '@trunkline/proto/internal';
+import { Flag, OFFSET, singleMessage, TrunklineError, Type, writeU32, writeU53 } from '@trunkline/proto/internal';
+import { orMisfit } from '../../bodies/boundary.js';
 import { isSuccess } from '../../providers/upstream.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
@@ -20,6 +21,15 @@ export function sendResult(stream: Stream, result: Uint8Array | undefined): void
 
 /** Ends a new stream with a kept outcome. The caller's role filter applies as usual. */
 export function replayOutcome(stream: Stream, { result, ending }: Pick<Outcome, 'result' | 'ending'>): void {
-  if (isSuccess(ending)) sendResult(stream, result);
+  // A reload may have changed the body since the outcome was kept.
+  const declared = result && orMisfit(() => stream.service.boundary?.message(result) ?? result);
+  if (declared instanceof TrunklineError) {
+    stream.end({
+      code: 'OUTCOME_UNKNOWN',
+      message: `the kept answer no longer fits the contract: ${declared.message}`,
+    });
+    return;
+  }
+  if (isSuccess(ending)) sendResult(stream, declared);
   stream.end(ending);
 }

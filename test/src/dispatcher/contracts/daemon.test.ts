@@ -52,7 +52,7 @@ function project(t: TestContext, configuration: object, services: object) {
 
 test('a daemon serves a contract object, also through an edge, and keeps jobs for the first worker', async (t) => {
   const contract = defineContract({
-    file: call(1120, { params: z.object({ kg: z.number().positive() }), body: z.number() }),
+    file: call(1120, { params: z.object({ kg: z.number().positive() }), body: z.object({ kg: z.number() }) }),
     ship: queue(4001, { body: z.string(), deadLetter: 4002 }),
   });
   const central = await start(t, { configuration: { contracts: [contract], dataDirectory: temporaryFolder(t) } });
@@ -181,7 +181,8 @@ test('cluster nodes notice contracts that differ in what the dispatcher applies'
   const hashesOf = (changes: object) =>
     fingerprintsOf(load({}, { services: { ...shop, ...changes } }).configuration, '');
   const same = hashesOf({});
-  assert.deepEqual(hashesOf({ price: { ...shop.price, body: { type: 'number' } } }), same);
+  assert.deepEqual(hashesOf({ ship: { ...shop.ship, body: { type: 'number' } } }), same);
+  assert.notEqual(hashesOf({ price: { ...shop.price, body: { type: 'number' } } }).table, same.table);
   assert.notEqual(hashesOf({ price: { ...shop.price, kind: 'table' } }).table, same.table);
   assert.notEqual(hashesOf({ price: { ...shop.price, params: { properties: { a: {} } } } }).table, same.table);
   assert.notEqual(hashesOf({ ship: { ...shop.ship, rate: '1/1s' } }).queues, same.queues);

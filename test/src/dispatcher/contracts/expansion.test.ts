@@ -25,7 +25,10 @@ const polled = { name: 'api', path: '/', every: '1s' };
 test('each kind expands into its options', () => {
   const { configuration, warnings } = load();
   const expected = load({ contracts: undefined, services: written }).configuration;
-  assert.deepEqual([configuration.services, configuration.queues], [expected.services, expected.queues]);
+  const services = expected.services.map((each) =>
+    ['call', 'command'].includes(each.kind) ? { ...each, body: false } : each,
+  );
+  assert.deepEqual([configuration.services, configuration.queues], [services, expected.queues]);
   assert.deepEqual(warnings, []);
 });
 

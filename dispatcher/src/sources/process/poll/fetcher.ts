@@ -18,12 +18,15 @@ export type PolledService = Omit<Selection, 'topic'> &
     'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
   > & {
     readonly retention?: Retention;
+    readonly contractBody?: object | false;
   };
 
 /** One part of a result. */
 export interface Page {
   /** JSON text, or plain text after `TEXT`. Empty if the response had no content. */
   readonly text: string;
+  /** Set if the text lists the items that a contract's service has saved, which no other service can use. */
+  readonly selectedFor?: PolledService;
   /** The status of the HTTP response. The items of a batch have none. */
   readonly status?: number;
   /** Whether an error rule has declared the response to be data. */
@@ -80,6 +83,12 @@ export interface Fetcher<Service extends PolledService = PolledService> {
 
 /** Whether a result may only say that it is not ready. Its streams receive it, but later ones must not. */
 export const isProvisional = ({ status, isAccepted }: Page): boolean => status === 202 && !isAccepted;
+
+export const isResponse = ({ selectedFor }: Page): boolean => selectedFor === undefined;
+
+/** Whether the pages of a poll hold the data of a service. */
+export const arePagesFor = (service: PolledService, pages: readonly Page[] = []): boolean =>
+  pages.some(({ selectedFor = service }) => selectedFor === service);
 
 /** Stands for a response without content, such as a 204. */
 export const NO_CONTENT = new Document('null', null);

@@ -198,7 +198,11 @@ export class PollTable<Service extends PolledService> {
     const { batch, once } = service;
     const key = batch && keyOf(batch, params);
     // A batch remembers items as they were selected, so they belong to one definition of the service.
-    const owner = batch ? writeJson({ ...service, ...POLL_LIMITS }) : once ? this.onceCount++ : '';
+    const owner = batch
+      ? writeJson({ ...service, ...POLL_LIMITS, contractBody: undefined })
+      : once
+        ? this.onceCount++
+        : '';
     // A result that was fetched for a verified user must not reach a client that merely names that user.
     const first = `${this.fetcher.identify(target, key)} ${owner}${service.perUser ? ' per user' : ''}`;
     const request = `${first}${this.fetcher.pagingOf?.(service) ?? ''}`;

@@ -124,7 +124,10 @@ export class Poll {
   /** Whether the poll is idle and healthy, and one request has been enough for it. */
   get canShare(): boolean {
     return (
-      this.readers.size > 0 && this.pages?.length === 1 && (this.pass ?? this.failure ?? this.refusal) === undefined
+      this.readers.size > 0 &&
+      this.pages?.length === 1 &&
+      this.pages[0]!.selectedFor === undefined &&
+      (this.pass ?? this.failure ?? this.refusal) === undefined
     );
   }
 

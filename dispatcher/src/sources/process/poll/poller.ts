@@ -8,7 +8,7 @@ import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { Triage } from '../triage.js';
 import { ClockWatch } from './clock-watch.js';
 import { FairQueue } from './fair-queue.js';
-import { type Fetcher, isProvisional, type Page, type Pass, type PolledService } from './fetcher.js';
+import { type Fetcher, isProvisional, isResponse, type Page, type Pass, type PolledService } from './fetcher.js';
 import { ListCheck } from './list-check.js';
 import type { Poll, Reader, Target } from './poll.js';
 import { PollTable } from './poll-table.js';
@@ -167,7 +167,7 @@ export class Poller<Service extends PolledService> implements Spender {
   /** Polls the requests again that have an outdated page. */
   refetch(isOutdated: (page: Page) => boolean): void {
     for (const poll of this.table.all()) {
-      if (!poll.pages?.some(isOutdated)) continue;
+      if (!poll.pages?.some((page) => isResponse(page) && isOutdated(page))) continue;
       poll.isInvalidated = true;
       this.schedule(poll);
     }
@@ -359,7 +359,7 @@ export class Poller<Service extends PolledService> implements Spender {
     const { target, pages, origin } = batched === undefined ? polls[0]! : first;
     const keys = batched && polls.map((poll) => poll.batched!.key);
     const isInvalidated = polls.some((poll) => poll.isInvalidated);
-    const known = (batched === undefined && pages) || [];
+    const known = (batched === undefined && pages?.filter(isResponse)) || [];
     // A validator can miss a change, so an announced one is fetched without it. A new placeholder value can name another resource.
     const previous =
       isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, validators: {} })) : known;

@@ -1,4 +1,4 @@
-import type { Fetcher, PolledService } from './fetcher.js';
+import { arePagesFor, type Fetcher, type PolledService } from './fetcher.js';
 import type { Origin, Poll } from './poll.js';
 import type { PollTable } from './poll-table.js';
 import { isExpired, type RestoredResult, type SavedResults } from './saved-results.js';
@@ -56,6 +56,11 @@ export class Restorer<Service extends PolledService> {
       const result = saved.read(poll, service);
       isSuperseded ||= result?.isSuperseded === true;
       if (result !== undefined && result.origin.date > (poll.origin?.date ?? 0)) this.adopt(poll, result);
+      else if (result !== undefined && result.origin.date === poll.origin?.date && !arePagesFor(service, poll.pages))
+        this.adopt(
+          poll,
+          result.pages[0]?.selectedFor ? { ...result, pages: [...poll.pages!, ...result.pages] } : result,
+        );
       else if (result === undefined && (!poll.origin?.isRestored || saved.has(poll, service)))
         this.poller.save(poll, service);
     }
@@ -64,7 +69,7 @@ export class Restorer<Service extends PolledService> {
     if (isSuperseded || services.some((service) => isExpired(origin, service)))
       poll.polledAt = Number.NEGATIVE_INFINITY;
     // A service that shares the request may have had its own copy invalidated, or may not want saved results.
-    poll.isInvalidated = services.some((service) => !saved.has(poll, service));
+    poll.isInvalidated = services.some((service) => !saved.has(poll, service) || !arePagesFor(service, poll.pages));
     const isFresh = !poll.isInvalidated && poll.dueAt > fetcher.context.clock.now();
     poll.succeededAt = isFresh ? poll.polledAt : undefined;
     if (isFresh) poll.delay = undefined;

@@ -1,8 +1,10 @@
+import { DeclaredBody } from '../declared-body.js';
 import type { Document } from '../document.js';
 import { maxKeysOf, TEXT } from '../outlet.js';
 import { type Item, type Misfit, Selector, traceItems } from '../selector.js';
 import { SourceError } from '../source.js';
 import {
+  arePagesFor,
   documentOf,
   type Fetcher,
   isProvisional,
@@ -19,6 +21,8 @@ import { type Fit, type Selected, selectedOf } from './selected.js';
 /** Turns the responses of polls into the values of their streams. */
 export class Results {
   private readonly selectors = new WeakMap<PolledService, Selector>();
+  /** The latest selection of each stream that saves its items, so that saving does not select them again. */
+  private readonly selections = new WeakMap<Reader, Selected>();
 
   constructor(
     private readonly fetcher: Pick<Fetcher, 'context' | 'statistics' | 'hooks'>,
@@ -60,11 +64,14 @@ export class Results {
       const { state, service } = reader;
       // A hook that has failed may succeed for the same response.
       const isUnsettled = state.hasDoubts || (state.mismatch !== undefined && this.fetcher.hooks?.has('message'));
-      const isUnread = reader.version !== version || (pass !== undefined && isUnsettled);
+      const isUnread =
+        arePagesFor(service, pages) && (reader.version !== version || (pass !== undefined && isUnsettled));
       if (result !== undefined && isUnread && !isExpired(result.origin, service)) {
         documents ??= result.pages.map((page) => pass?.documents.get(page) ?? documentOf(page));
         reader.version = version;
-        state.read(this.selectAll(reader, result.pages, documents), problem);
+        const selected = this.selectAll(reader, result.pages, documents);
+        if (service.saveResults && service.contractBody !== undefined) this.selections.set(reader, selected);
+        state.read(selected, problem);
         if (state.fit === 'none' && reader.date === undefined) this.fallBack(poll, reader);
       }
       if (result !== undefined && reader.version === version && state.fit !== 'none') {
@@ -88,7 +95,22 @@ export class Results {
   /** Saves the pages of a poll for each service that they fit. The others keep their last good result. */
   save(poll: Poll, services: Iterable<PolledService> = poll.services.values()): void {
     if (poll.pages === undefined) return;
-    for (const service of services) if (service.saveResults) this.saved.write(poll, service, this.fitOf(poll, service));
+    for (const service of services) {
+      if (!service.saveResults || !arePagesFor(service, poll.pages)) continue;
+      const declared = DeclaredBody.of(service);
+      if (declared === undefined) this.saved.write(poll, service, this.fitOf(poll, service));
+      else this.saveItems(poll, service, declared);
+    }
+  }
+
+  /** The pages have fields that the contract does not declare, so its service saves only what subscribers receive. */
+  private saveItems(poll: Poll, service: PolledService, declared: DeclaredBody): void {
+    const reader = [...poll.readers].find((each) => each.service === service && each.version === poll.version);
+    const selected =
+      (reader && this.selections.get(reader)) ?? this.selectAll({ service, listCheck: new ListCheck() }, poll.pages!);
+    const items = selected.fit === 'none' ? [] : declared.itemsOf(selected.values);
+    const misfits = selected.fit === 'none' ? [] : selected.misfits.map(({ problem }) => ({ problem }));
+    this.saved.write(poll, service, items === undefined ? 'ambiguous' : selected.fit, [...(items ?? []), ...misfits]);
   }
 
   /** Takes the worst verdict of a service's streams, and selects only if none has read the pages. */
@@ -120,6 +142,11 @@ export class Results {
   ): Selected {
     const { batch, key } = service;
     try {
+      if (pages[0]?.selectedFor !== undefined) {
+        const own = documents.find((_, at) => pages[at]!.selectedFor === service);
+        if (own === undefined) throw new SourceError('the saved result is from before a reload');
+        return selectedOf([own.value as Item[]]);
+      }
       if (batch === undefined)
         return selectedOf(documents.map((each, at) => this.select(pages[at]!, each, service, listCheck)));
       if (key === undefined && documents[0]!.text === '[]')

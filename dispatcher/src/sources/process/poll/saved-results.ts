@@ -15,6 +15,7 @@ const UNSEALED = [
   'source',
   'saveResults',
   'maxSavedAge',
+  'contractBody',
 ];
 /** A result that is dated further ahead than this has an unknown age, in ms. */
 const MAX_CLOCK_SKEW = 60_000;
@@ -75,19 +76,26 @@ export class SavedResults {
     return { ...rest, origin };
   }
 
-  /** Saves the result of a poll for one service. If a restart must not use any result, this deletes the previous one. */
-  write(poll: Poll, service: PolledService, fit: Fit): void {
+  /**
+   * Saves the result of a poll for one service. If a restart must not use any result, this deletes the previous one.
+   * @param items What a contract's service saves in place of the pages.
+   */
+  write(poll: Poll, service: PolledService, fit: Fit, items?: readonly object[]): void {
     const { pages, origin, minInterval } = poll;
     const record = this.recordOf(service);
     if (pages === undefined || origin === undefined || record === undefined) return;
-    const set = (result: SavedResult) =>
-      record.set(poll.id, this.secretOf(poll, service, this.fetcher.scope), JSON.stringify(result), this.date);
+    const set = (result: SavedResult) => {
+      const secret = this.secretOf(poll, service, this.fetcher.scope, result.pages[0]?.selectedFor !== undefined);
+      const texts = result.pages.map(({ selectedFor: _, ...page }) => page);
+      record.set(poll.id, secret, JSON.stringify({ ...result, pages: texts }), this.date);
+    };
+    const kept = items === undefined ? pages : [{ text: JSON.stringify(items), selectedFor: service }];
     const isOutdated = poll.isInvalidated || origin.scope !== this.fetcher.scope;
     if (fit === 'none' && !isOutdated) {
       const lastGood = this.open(poll, service);
       if (lastGood !== undefined && !lastGood.isSuperseded) set({ ...lastGood, isSuperseded: true });
     } else if (isOutdated || fit === 'ambiguous' || pages.some(isProvisional)) record.delete(poll.id, this.date);
-    else if (!isExpired(origin, service)) set({ date: origin.date, minInterval, pages });
+    else if (!isExpired(origin, service)) set({ date: origin.date, minInterval, pages: kept });
   }
 
   /** Deletes the result of one poll, or all results of the services. */
@@ -111,13 +119,21 @@ export class SavedResults {
 
   private open(poll: Poll, service: PolledService): SavedResult | undefined {
     const { scope, formerScope } = this.fetcher;
-    const get = (each: string | undefined) => this.recordOf(service)!.get(poll.id, this.secretOf(poll, service, each));
+    const get = (each: string | undefined, isSelected = false) =>
+      this.recordOf(service)!.get(poll.id, this.secretOf(poll, service, each, isSelected));
+    const selected = service.contractBody === undefined ? undefined : get(scope, true);
+    if (selected !== undefined) {
+      const result: SavedResult = JSON.parse(selected);
+      return { ...result, pages: result.pages.map((page) => ({ ...page, selectedFor: service })) };
+    }
     const text = get(scope) ?? (formerScope === undefined ? undefined : get(formerScope));
     return text === undefined ? undefined : JSON.parse(text);
   }
 
-  private secretOf({ id }: Poll, service: PolledService, scope: string | undefined): string {
+  /** @param isSelected Whether the result has the declared fields of the items, which depend on the contract's body. */
+  private secretOf({ id }: Poll, service: PolledService, scope: string | undefined, isSelected: boolean): string {
     const options = Object.entries(service).filter(([name, value]) => value !== undefined && !UNSEALED.includes(name));
-    return writeJson([scope, id, options.sort(([a], [b]) => (a < b ? -1 : 1))])!;
+    const body = isSelected ? [service.contractBody] : [];
+    return writeJson([scope, id, options.sort(([a], [b]) => (a < b ? -1 : 1)), ...body])!;
   }
 }

@@ -1,0 +1,166 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { temporaryFolder } from '../support/cli-daemon.js';
+import { CENTRE, CODE, EDGE } from '../support/topologies.js';
+import { until } from '../support/wait.js';
+import { FEEDS, FeedSystem } from './feed-system.js';
+import { startApi, startSources } from './harness.js';
+import { HOUR, machineOf } from './saving-machine.js';
+import { RecordingSubscription } from './simulated-api.js';
+
+const bodyWith = (...names: string[]) => ({
+  type: 'object',
+  properties: Object.fromEntries(names.map((name) => [name, { type: ['string', 'number'] }])),
+  required: names,
+});
+const ID = bodyWith('id');
+const NAMED = bodyWith('id', 'name');
+const ADA = { id: 1, name: 'Ada', login: 'ada', token: 'secret' };
+const LIST = { each: '/*', key: '/login', where: { '/token': ['secret', 'renewed'] } };
+
+function contractFile(t: TestContext) {
+  const file = join(temporaryFolder(t), 'contract.json');
+  const write = (services: object) => writeFileSync(file, JSON.stringify({ contract: 1, services }));
+  return { contracts: [file], write };
+}
+
+/** Returns a function that starts a runner for an API that lists Ada. */
+function startsOf(t: TestContext) {
+  const start = machineOf(t);
+  return (service: object, others: object[] = []) => {
+    const api = start({ service: { ...LIST, ...service }, others: others.map((each) => ({ ...LIST, ...each })) });
+    api.answer = () => ({ body: JSON.stringify([ADA]) });
+    return api;
+  };
+}
+
+test('a poll selects from whole items, and sends no change of an undeclared field', async (t) => {
+  const api = startsOf(t)({ contractBody: ID });
+  const events = await api.read();
+  api.answer = () => ({ body: JSON.stringify([{ ...ADA, token: 'renewed' }]) });
+  await api.run(HOUR);
+  assert.deepEqual([events, api.requests.length], [['ada={"id":1}', 'loaded'], 2]);
+  api.answer = () => ({ body: JSON.stringify([{ ...ADA, id: ADA }]) });
+  await api.run(HOUR);
+  assert.match(
+    events.slice(2).join(),
+    /^stale: a value of the source does not fit the contract: body\.id is an object/,
+  );
+});
+
+for (const [name, more] of Object.entries({
+  poll: {},
+  batch: { path: '/?ids={$keys}', batch: { key: '{id}', at: '/id' } },
+})) {
+  test(`the saved result of a ${name} has only declared fields, and belongs to its body`, async (t) => {
+    const start = startsOf(t);
+    const first = start({ ...more, contractBody: ID });
+    const saves = t.mock.method(first.record, 'set');
+    await first.read();
+    assert.equal(saves.mock.callCount(), 1);
+    assert.doesNotMatch(saves.mock.calls[0]!.arguments[2], /secret|Ada/);
+    const same = start({ ...more, contractBody: ID });
+    assert.deepEqual([await same.read(), same.requests.length], [['ada={"id":1}', 'loaded'], 0]);
+    same.answer = () => ({ body: JSON.stringify([{ ...ADA, login: 'lovelace' }]) });
+    await same.run(HOUR);
+    assert.deepEqual(await same.read(), ['lovelace={"id":1}', 'loaded']);
+    const wider = start({ ...more, contractBody: NAMED });
+    assert.deepEqual([await wider.read(), wider.requests.length], [['ada={"id":1,"name":"Ada"}', 'loaded'], 1]);
+  });
+
+  test(`a whole response that a ${name} has saved earlier is restored without undeclared fields`, async (t) => {
+    const start = startsOf(t);
+    await start(more).read();
+    const api = start({ ...more, contractBody: ID });
+    assert.deepEqual([await api.read(), api.requests.length], [['ada={"id":1}', 'loaded'], 0]);
+  });
+}
+
+test('services that share a request restore their own fields', async (t) => {
+  const start = startsOf(t);
+  const readAll = async (api: ReturnType<typeof start>, count: number) => {
+    const rows: unknown[] = [];
+    for (let at = 0; at < count; at++) rows.push((await api.read(1, at))[0]);
+    return [...rows, api.requests.length];
+  };
+  const rows = ['ada={"id":1}', 'ada={"id":1,"name":"Ada"}', `ada=${JSON.stringify(ADA)}`];
+  const others = [{ contractBody: NAMED }, {}];
+  assert.deepEqual(await readAll(start({ contractBody: ID }, others), 3), [...rows, 1]);
+  assert.deepEqual(await readAll(start({ contractBody: ID }, others), 3), [...rows, 0]);
+  const api = start({ contractBody: ID }, [{ saveResults: false }]);
+  await api.read();
+  const events = await api.read(1, 1);
+  await api.run(60);
+  assert.deepEqual([events.includes(rows[2]!), api.requests.length], [true, 1]);
+});
+
+test('a feed sends no change of an undeclared field, and is stale while a row does not fit', () => {
+  const subscription = new RecordingSubscription();
+  const outlet = subscription.outlet({ contractBody: ID, retention: { keep: 'lastPerKey' } });
+  const send = (key: string, body: string) => {
+    outlet.event(key, body);
+    return subscription.events.splice(0).map((event) => event.split(': ')[0]);
+  };
+  assert.deepEqual([send('a', '{"id":1,"at":1}'), send('a', '{"id":1,"at":2}')], [['a={"id":1}'], ['live']]);
+  outlet.load.gap();
+  assert.deepEqual(send('a', '{"id":1,"at":3}'), ['gap', 'a={"id":1}']);
+  assert.deepEqual([send('a', '[]'), send('b', '{"id":2}')], [['stale'], ['b={"id":2}', 'stale']]);
+  assert.deepEqual([send('a', '{"id":1}'), outlet.isStale], [['a={"id":1}'], false]);
+});
+
+for (const [name, source] of Object.entries(FEEDS)) {
+  test(`the events of ${name} have only declared fields`, async (t) => {
+    const { contracts, write } = contractFile(t);
+    write({ news: { code: CODE, kind: 'events', body: ID } });
+    const feed = await FeedSystem.start({ code: undefined, name: 'news', source }, {}, { contracts });
+    const texts: string[] = [];
+    feed.client(EDGE).subscribe(CODE, {}, (message) => void texts.push(message.text()));
+    await feed.advance(5000);
+    for (const token of ['one', 'two']) await feed.send(JSON.stringify({ id: 1, token }));
+    assert.deepEqual(texts, ['{"id":1}', '{"id":1}']);
+  });
+}
+
+test('a stream is stale while a separate runner has another body', async (t) => {
+  const { contracts, write } = contractFile(t);
+  write({ user: { code: CODE, kind: 'value', body: ID } });
+  const service = { code: undefined, name: 'user', source: FEEDS['a command with a selection'] };
+  const feed = await FeedSystem.start(service, {}, { contracts });
+  feed.initial = [JSON.stringify(ADA)];
+  const texts: string[] = [];
+  const subscription = feed.client().subscribe(CODE, {}, (message) => void texts.push(message.text()));
+  await feed.advance(5000);
+  write({ user: { code: CODE, kind: 'value', body: NAMED } });
+  await feed.system.reload(CENTRE, [{ ...service, providers: 'dynamic' }], { contracts });
+  await feed.advance(5000);
+  assert.deepEqual([subscription.state, texts], ['stale', ['{"id":1}']]);
+  await feed.restartRunner();
+  assert.deepEqual([subscription.state, texts.at(-1)], ['live', '{"id":1,"name":"Ada"}']);
+});
+
+test('a reload gives the rows of a source and the answers of "once" the fields of the new body', async (t) => {
+  const { contracts, write } = contractFile(t);
+  const declare = (body: object) =>
+    write({ users: { code: 1, kind: 'table', body }, first: { code: 2, kind: 'call', deadline: '20s', body } });
+  declare(ID);
+  const { url } = await startApi(t, (_, response) => response.end(JSON.stringify([ADA])));
+  const sources = { api: { http: url, budget: '100/1s' } };
+  const services = [
+    { name: 'users', source: { name: 'api', path: '/', every: '1h', ...LIST } },
+    { name: 'first', source: { name: 'api', path: '/', once: true, body: '/0' } },
+  ];
+  const { client, reload } = await startSources(t, sources, services, { contracts });
+  const users = client.table(1);
+  for (const [body, expected] of [
+    [ID, '{"id":1}'],
+    [NAMED, '{"id":1,"name":"Ada"}'],
+    [ID, '{"id":1}'],
+  ] as const) {
+    declare(body);
+    await reload(sources, services);
+    await until(() => users.status === 'live' && JSON.stringify(users.get('ada')) === expected, expected);
+    assert.equal((await client.request(2)).text(), expected);
+  }
+});
