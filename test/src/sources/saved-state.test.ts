@@ -94,7 +94,7 @@ test('without a data directory, check refuses a refresh token and a trial leaves
   const system = await rotation.prepare('a', undefined, { dataDirectory: undefined });
   const check = trunkline(t, ['check', system.file]);
   const { exit, text } = await rotation.try(system);
-  assert.deepEqual([exit, await check.exited, authority.issued.length], [1, 3, 1]);
+  assert.deepEqual([exit, await check.exited, authority.issued.length], [1, 2, 1]);
   assert.match(text, /could use up the refresh token.*set "dataDirectory"/);
   assert.match(check.out + check.err, /refresh_token: the server may replace this token.* add "dataDirectory"/);
 });
