@@ -9,6 +9,7 @@ import type { Path } from './problems.js';
 /** What to do about each option that has been removed, by its path with dots between the segments. */
 const REMOVED: readonly (readonly [path: RegExp, advice: string])[] = [
   [/^sources\..+\.truncatedBody$/, 'a truncated body is always a failure, so delete this line'],
+  [/^sources\..+\.earlierDate$/, 'a restored file is always noticed, so delete this line'],
 ];
 
 /** Reports every JSON Schema violation in the document. Returns true if there are none. */

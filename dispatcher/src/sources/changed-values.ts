@@ -38,7 +38,6 @@ const HTTP_LIMITS = {
   silence: 0,
   errors: 0,
   retryAfter: 0,
-  earlierDate: 0,
   proxy: 0,
 };
 /** The same for a polled service. */

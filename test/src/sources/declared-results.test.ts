@@ -1,4 +1,4 @@
-// The error rules "data" and "empty", a service's own rules, and the warnings about "accept".
+// The error rules "data" and "empty", and a service's own rules.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseConfiguration } from '@trunkline/dispatcher/internal';
@@ -62,38 +62,15 @@ test('"data" takes an error beside an empty list', async () => {
 test('an error body has the size limit of any other if a rule takes it for data', async () => {
   const large = json([{ id: 2, text: 'x'.repeat(100_000) }], 503);
   const keys = { ...TABLE, body: '/id' };
-  for (const action of ['data', 'accept']) {
-    const rules = [ruleOf({ status: 503 }, action)];
-    assert.equal(await eventsOf(keys, rules, large), '-1,2=2');
-    assert.equal(
-      await eventsOf(keys, rules, large, { maxBody: '80KiB' }),
-      'stale: api: the response exceeds 81920 bytes',
-    );
-  }
+  const rules = [ruleOf({ status: 503 }, 'data')];
+  assert.equal(await eventsOf(keys, rules, large), '-1,2=2');
+  assert.equal(
+    await eventsOf(keys, rules, large, { maxBody: '80KiB' }),
+    'stale: api: the response exceeds 81920 bytes',
+  );
   assert.equal(await eventsOf(keys, [ruleOf({ status: 503 }, 'empty')], large, { maxBody: '80KiB' }), '-1');
   const both = [ruleOf({ status: 503, has: '/0' }, 'data'), ruleOf({ status: 503 }, 'empty')];
   assert.match(await eventsOf(keys, both, large, { maxBody: '80KiB' }), /^stale/);
-});
-
-test('"accept" takes an error page beyond maxBody for an empty result', async () => {
-  const eventsFor = (answer: SimulatedAnswer) =>
-    eventsOf(TABLE, [ruleOf({ status: 404 }, 'accept')], answer, { maxBody: '10KiB' });
-  assert.equal(await eventsFor({ status: 404, body: PAGE.repeat(1000) }), '-1');
-  const headers = { 'content-type': 'text/html; charset=utf-8' };
-  assert.equal(await eventsFor({ status: 404, headers, body: PAGE.repeat(10_000) }), '-1');
-  assert.match(await eventsFor(json([{ id: 2, text: 'x'.repeat(20_000) }], 404)), /^-1,2=/);
-});
-
-test('"accept" still empties a table for an error page, and warns from status 500', async () => {
-  for (const [status, count] of [
-    [404, 0],
-    [503, 1],
-  ] as const) {
-    const { events, advice } = await outcomeOf(TABLE, [ruleOf({ status }, 'accept')], { status, body: PAGE });
-    assert.deepEqual([events, advice.filter((text) => /"accept".*"data".*"empty"/.test(text)).length], ['-1', count]);
-  }
-  assert.deepEqual((await outcomeOf(TABLE, [ruleOf({ status: 503 }, 'accept')], json([], 503))).advice, []);
-  assert.deepEqual((await outcomeOf(TABLE, [ruleOf({ status: 503 }, 'empty')], { status: 503 })).advice, []);
 });
 
 test("a service's rules precede those of its source, and do not reach a service with the same request", async () => {
@@ -139,9 +116,8 @@ test('the validators of an error page are not sent', async () => {
   );
 });
 
-/** Polls a file that is replaced by an earlier version after the second request. */
-async function restoreFile(source: object) {
-  const api = new SimulatedApi({ budget: '1000/1s', ...source }, VALUE);
+test('a file that is restored with its earlier date is noticed', async () => {
+  const api = new SimulatedApi({ budget: '1000/1s' }, VALUE);
   let file = { modified: 'Tue, 10 Jun 2025 08:00:00 GMT', body: '2' };
   api.answer = ({ headers }) => ({
     headers: { 'last-modified': file.modified, date: 'Tue, 17 Jun 2025 08:00:00 GMT' },
@@ -150,23 +126,8 @@ async function restoreFile(source: object) {
   const stream = api.subscribe(1);
   await api.run(15);
   file = { modified: 'Mon, 02 Jun 2025 08:00:00 GMT', body: '1' };
-  await api.run(60);
-  const warnings = api.warnings.filter((each) => JSON.stringify(each).includes('earlierDate')).length;
-  return { values: stream.events, times: api.timesOf(1), warnings };
-}
-
-test('a 304 with an earlier date keeps the value without further requests, and warns once', async () => {
-  assert.deepEqual(await restoreFile({}), { values: ['2'], times: [0, 10, 20, 30, 40, 50, 60, 70], warnings: 1 });
-});
-
-test('"earlierDate" decides whether that version is fetched at once, and ends the warning', async () => {
-  assert.deepEqual(await restoreFile({ earlierDate: 'fetch' }), {
-    values: ['2', '1'],
-    times: [0, 10, 20, 20, 30, 40, 50, 60, 70],
-    warnings: 0,
-  });
-  const { values, warnings } = await restoreFile({ earlierDate: 'ignore' });
-  assert.deepEqual([values, warnings], [['2'], 0]);
+  await api.run(10);
+  assert.deepEqual(stream.events, ['2', '1']);
 });
 
 function messagesOf(source: object, service: object, code: unknown = 1): string {
@@ -183,15 +144,15 @@ function messagesOf(source: object, service: object, code: unknown = 1): string 
   }
 }
 
-test('the check warns about "accept" from status 500, and refuses rules that cannot apply', () => {
+test('the check refuses "accept", "earlierDate" and rules that cannot apply', () => {
   const [http, poll] = [
     { http: 'http://127.0.0.1', budget: '1/1s' },
     { path: '/', every: '1s' },
   ];
   const accept = (status: unknown) => ({ errors: [ruleOf({ status }, 'accept')] });
-  assert.match(messagesOf({ ...http, ...accept([404, 503]) }, poll), /^warning: "accept" .*"data"/);
-  assert.match(messagesOf(http, { ...poll, ...accept(500) }), /^warning: "accept"/);
-  assert.equal(messagesOf({ ...http, ...accept(404) }, poll), '');
+  assert.match(messagesOf({ ...http, ...accept(404) }, poll), /"accept" has been removed: write "data" .* or "empty"/);
+  assert.match(messagesOf(http, { ...poll, ...accept(500) }), /"accept" has been removed/);
+  assert.match(messagesOf({ ...http, earlierDate: 'fetch' }, poll), /has been removed: .* delete this line/);
   const empty = { errors: [ruleOf({ has: '/none' }, 'empty')] };
   assert.match(messagesOf(http, { path: '/', stream: 'sse', ...empty }), /"empty" applies only to polls/);
   assert.match(messagesOf({ websocket: 'ws://127.0.0.1', ...empty }, {}), /"empty" applies only to polls/);

@@ -270,16 +270,16 @@ test('error rules see the events that "messages.event" leaves out', async (t) =>
   await until(() => reasons.includes('api: the source reported: expired'), 'the rule has matched');
 });
 
-test('JSON is read in the character set that its response names', async (t) => {
+test('JSON in another character set than UTF-8 fails, and the reason names a module', async (t) => {
   const api = await startApi(t, (_, response) =>
     response
-      .writeHead(200, { 'content-type': 'application/json; charset=ISO-8859-1' })
-      .end(Buffer.from('"21 °C"', 'latin1')),
+      .writeHead(200, { 'content-type': 'application/json; charset=windows-1252' })
+      .end(Buffer.from('"21 \x80"', 'latin1')),
   );
   const { client } = await startSources(t, { api: { http: api.url, budget } }, [
-    { code: 1, source: { name: 'api', path: '/', once: true } },
+    { code: 1, source: { name: 'api', path: '/', once: true }, retry: false },
   ]);
-  assert.equal((await client.request(1)).json(), '21 °C');
+  await assert.rejects(client.request(1), /not JSON in UTF-8; set "module"/);
 });
 
 test('a reload of a query parameter that is no credential polls again at once', async (t) => {

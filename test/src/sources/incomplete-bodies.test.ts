@@ -103,15 +103,13 @@ test('failures name an interrupted error body, a wrong encoding and oversized he
   }
 });
 
-for (const encoding of ['utf8', 'latin1'] as const) {
-  test(`a redirect to a path in ${encoding} is followed`, async (t) => {
-    const location = Buffer.from('/café', encoding).toString('latin1');
-    const { outcome } = await poll(t, ({ url }, response) =>
-      url === '/' ? response.writeHead(302, { location }).end() : response.end(JSON.stringify(url)),
-    );
-    assert.equal(await outcome(), '"/caf%C3%A9"');
-  });
-}
+test('a redirect to a path in UTF-8 is followed', async (t) => {
+  const location = Buffer.from('/café').toString('latin1');
+  const { outcome } = await poll(t, ({ url }, response) =>
+    url === '/' ? response.writeHead(302, { location }).end() : response.end(JSON.stringify(url)),
+  );
+  assert.equal(await outcome(), '"/caf%C3%A9"');
+});
 
 /** Answers the first request of each connection, and closes the connection at the second. */
 function closesAtReuse(reply = ''): Answer {

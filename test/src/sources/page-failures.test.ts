@@ -78,14 +78,19 @@ test('a wrong pointer in "next" is reported, and a cursor beside a true end is n
   const body = json({ items: [{ id: 1 }], nextPageToken: 'a', isLast: false, hasMore: false });
   const warningsOf = async (next: object) => (await poll({ ...CURSOR, next }, 30, () => body)).warnings;
   assert.match(await warningsOf({ cursor: '/next_page_token' }), /seems to continue.*nextPageToken/);
-  assert.match(await warningsOf({ cursor: '/nextPageToken', more: '/has_more' }), /seems to continue/);
   assert.match(await warningsOf({ cursor: '/nextPageToken', more: '/isLast' }), /seems to continue.*isLast/);
   assert.equal(await warningsOf({ cursor: '/nextPageToken', more: '/hasMore' }), '[]');
   assert.match((await poll(LIST, 30, () => json({ items: [{ id: 1 }], more: true }))).warnings, /seems to continue/);
 });
 
-test('a list that ends before its total is reported', async () => {
-  const service = { ...CURSOR, next: { offset: 0, total: '/total' } };
-  const { warnings } = await poll(service, 30, (at) => json({ items: at === 0 ? [{ id: 1 }] : [], total: 4 }));
-  assert.match(warnings, /ended after 1 of 4 items/);
+test('a list that lacks its declared flag, or contradicts its total, is stale', async () => {
+  const eventsOf = async (next: object, rest: object) => {
+    const answer = (at: number) => json({ items: at === 0 ? [{ id: 1 }, { id: 2 }] : [], ...rest });
+    return (await poll({ ...CURSOR, next }, 30, answer)).events.join();
+  };
+  const counted = { offset: 0, total: '/total' };
+  assert.match(await eventsOf({ offset: 0, more: '/hasMore' }, { has_more: true }), /^stale: .*"next.more"[^=]*$/);
+  assert.match(await eventsOf(counted, { total: 4 }), /^stale: .*ended after 2 of 4 items; remove "next.total"[^=]*$/);
+  assert.match(await eventsOf(counted, { total: 1 }), /^stale: .*2 items, but \/total is 1/);
+  assert.match(await eventsOf({ offset: 0, more: '/more' }, { more: null }), /loaded$/);
 });

@@ -10,6 +10,7 @@ import { ADA, BOB, Shop, USERS } from '../dispatcher/per-user/shop.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { until } from '../support/wait.js';
+import { RecordingSubscription } from './simulated-api.js';
 
 const budget = '100/1s';
 
@@ -99,6 +100,34 @@ test('a source is per user if its contract says so', async (t) => {
   t.after(() => file.close());
   await file.read();
   assert.deepEqual(seen, [true]);
+});
+
+test("the upstream's text about a batch reaches the log, and no user", async (t) => {
+  const server = createServer((_, response) => response.end('{"error": "bob is overdrawn"}')).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const errors = JSON.parse('[{"has":"/error","message":"/error","then":"retry"}]');
+  const sources = { api: { http: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, budget, errors } };
+  const batched = { ...source, path: '/?users={$keys}', each: '/*', batch: { key: '{user}', at: '#' } };
+  const shop = await Shop.start(t, [{ code: 1, perUser: true, source: batched }], { sources });
+  const reasons: string[] = [];
+  (await shop.client(ADA)).subscribe(1).on('status', ({ reason }) => reasons.push(reason));
+  await until(() => reasons.some((reason) => reason.includes('reported')), 'the error has arrived', 30_000);
+  assert.equal(reasons.at(-1), 'api: the source reported: (hidden)');
+  await until(() => JSON.stringify(shop.local.logged).includes('bob is overdrawn'), 'the text is logged', 30_000);
+});
+
+test("only a request that serves one user shows the upstream's text", () => {
+  const shownBy = (service: object) => {
+    const stream = new RecordingSubscription();
+    const outlet = stream.outlet({ kind: 'http', perUser: true, ...service });
+    outlet.setProblem('api: the source closed the connection (1008): bob');
+    outlet.fail('api: the hook "message" failed: bob');
+    outlet.refuse('api: bob');
+    return stream.events.filter((event) => event.includes('bob')).length;
+  };
+  assert.deepEqual([{ kind: 'websocket' }, { topic: '{user}' }, { batch: {} }].map(shownBy), [0, 0, 0]);
+  assert.deepEqual([{}, { kind: 'command' }, { kind: 'websocket', perUser: undefined }].map(shownBy), [3, 3, 3]);
 });
 
 test('a per-user source whose templates omit the user causes a warning', () => {

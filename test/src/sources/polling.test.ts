@@ -178,8 +178,9 @@ test('a refused URL is not requested again during the grace period', async () =>
   const stream = api.subscribe(1);
   await api.run(29);
   assert.deepEqual(stream.events, ['end: api: the source answered 404']);
-  assert.throws(() => api.subscribe(1), { code: 'REFUSED' });
+  const second = api.subscribe(1);
   await api.run(2);
+  assert.deepEqual(second.events, stream.events);
   api.subscribe(1);
   await api.run(0);
   assert.deepEqual(api.timesOf(1), [0, 31]);
@@ -220,8 +221,8 @@ test('each redirect is paid from the budget', async () => {
   assert.deepEqual(stream.events, ['1']);
 });
 
-test('the redirects 307 and 308 keep the body of a POST, and the others drop it', async () => {
-  for (const status of [301, 302, 303, 307, 308]) {
+test('the redirects 307 and 308 keep the body of a POST, and 302 and 303 drop it', async () => {
+  for (const status of [302, 303, 307, 308]) {
     const api = new SimulatedApi(plenty, { every: '1h', post: { id: '{id}' } });
     api.answer = ({ path }) => (path === '/moved' ? { body: '1' } : { status, headers: { location: '/moved' } });
     api.subscribe(1);

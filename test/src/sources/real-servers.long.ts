@@ -4,10 +4,12 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { RequestListener } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
+import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { read } from '../docs/repository.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { freePort } from '../support/process-system.js';
@@ -65,7 +67,8 @@ test('the series of Prometheus are identified by their labels', requires('promet
   await until(() => invalid.end?.startsWith('REFUSED') === true, 'the invalid query is refused', PATIENCE);
 });
 
-test('the pages of Gitea form one list, and only a closed issue gets a tombstone', requires('gitea'), async (t) => {
+/** Starts Gitea with one user. */
+async function startGitea(t: TestContext, name: string) {
   const [folder, port] = [temporaryFolder(t), await freePort()];
   const url = `http://127.0.0.1:${port}`;
   const settings = [
@@ -78,9 +81,9 @@ test('the pages of Gitea form one list, and only a closed issue gets a tombstone
   const common = ['--work-path', folder, '--config', join(folder, 'app.ini')];
   const gitea = (...args: string[]) => execFileSync(GITEA, [...common, ...args], { encoding: 'utf8' });
   gitea('migrate');
-  const user = ['--username', 'ann', '--password', 'a-long-password', '--email', 'ann@localhost.test'];
+  const user = ['--username', name, '--password', 'a-long-password', '--email', 'ann@localhost.test'];
   gitea('admin', 'user', 'create', ...user, '--must-change-password=false');
-  const token = gitea('admin', 'user', 'generate-access-token', '--username', 'ann', '--scopes', 'all', '--raw');
+  const token = gitea('admin', 'user', 'generate-access-token', '--username', name, '--scopes', 'all', '--raw');
   const start = () => startServer(t, port, [GITEA, ...common, 'web']);
   const server = await start();
   const headers = { authorization: `token ${token.trim().split('\n').at(-1)}` };
@@ -89,6 +92,11 @@ test('the pages of Gitea form one list, and only a closed issue gets a tombstone
     const response = await fetch(`${url}/api/v1${path}`, init);
     assert.ok(response.ok, await response.text());
   };
+  return { url, folder, headers, server, start, call };
+}
+
+test('the pages of Gitea form one list, and only a closed issue gets a tombstone', requires('gitea'), async (t) => {
+  const { url, headers, server, start, call } = await startGitea(t, 'ann');
   await call('POST', '/user/repos', { name: 'app', private: true });
   const open = (number: number) => call('POST', '/repos/ann/app/issues', { title: `Issue ${number}` });
   for (const at of range(30)) await open(at + 1);
@@ -112,6 +120,43 @@ test('the pages of Gitea form one list, and only a closed issue gets a tombstone
   assert.deepEqual([tombstones(), seen.texts.length, seen.gaps], [['-7'], 76, 0]);
   t.diagnostic(`75 issues on three pages, ${(await figuresOf(client))[0]!.requests} requests, one tombstone`);
 });
+
+test(
+  "the manual's first recipe gives 3,100 issues of Gitea once its reason is followed",
+  requires('gitea'),
+  async (t) => {
+    const { url, folder, headers, call } = await startGitea(t, 'nodejs');
+    await call('POST', '/user/repos', { name: 'node', private: true });
+    await call('POST', '/repos/nodejs/node/issues', { title: 'Issue' });
+    // Copying the row takes milliseconds, whereas the API would take minutes.
+    const { DatabaseSync } = createRequire(import.meta.url)('@photostructure/sqlite');
+    const database = new DatabaseSync(join(folder, 'gitea.db'));
+    database.exec(`PRAGMA busy_timeout = ${PATIENCE};
+    CREATE TEMP TABLE copies AS
+      WITH RECURSIVE numbers(n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM numbers WHERE n < 3100)
+      SELECT issue.* FROM issue, numbers;
+    UPDATE copies SET id = id + rowid, "index" = "index" + rowid, created_unix = created_unix - rowid;
+    INSERT INTO issue SELECT * FROM copies;`);
+    database.close();
+
+    const recipe = JSON.parse(/```jsonc\n(.*?)```/s.exec(read('docs/sources.md'))![1]!);
+    const sources = { github: { ...recipe.sources.github, http: `${url}/api/v1`, headers } };
+    const issues = recipe.services.find(({ name }: { name: string }) => name === 'issues');
+    const { client, reload } = await startSources(t, sources, [issues]);
+    const table = client.table(issues.code);
+    const report = async () =>
+      t.diagnostic(
+        `${table.size} rows, ${table.status} (${table.reason}), ${(await figuresOf(client))[0]!.requests} requests`,
+      );
+    await until(() => table.size > 0 || /raise "maxPages"/.test(table.reason), 'the limit is reported', 3 * PATIENCE);
+    await report();
+    assert.deepEqual([table.size, table.status], [0, 'stale']);
+    await reload(sources, [{ ...issues, source: { ...issues.source, maxPages: 200 } }]);
+    await until(() => table.status === 'live', 'the list is complete', 3 * PATIENCE);
+    await report();
+    assert.equal(table.size, 3100);
+  },
+);
 
 test('an event stream of Nchan loses nothing when it is cut five times', requires('nginx', 'nchan'), async (t) => {
   const port = await freePort();

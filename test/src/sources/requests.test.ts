@@ -86,7 +86,7 @@ test('error rules read statuses, bodies and headers, and the first match applies
   const errors = JSON.parse(`[
     { "has": "/Note", "message": "/Note", "secondsFrom": "/wait", "then": "pause" },
     { "status": 404, "when": { "/gone": true }, "then": "refuse" },
-    { "status": [404, 409], "then": "accept" }]`);
+    { "status": [404, 409], "then": "data" }]`);
   const api = new SimulatedApi({ ...plenty, errors }, { every: '10s' });
   const answers = [
     json({ Note: 'slow down', wait: 20 }),
@@ -212,29 +212,17 @@ test('a list that exceeds maxPages is stale and sends no tombstones', async () =
     '1=1',
     '2=2',
     'loaded',
-    'stale: api: the list has more than 2 pages; raise "maxPages"',
+    'stale: api: the list has more than 2 pages; raise "maxPages", or set "next" to "none" for only the first',
   ]);
 });
 
-test('a list that is too long to follow is read as its first page', async () => {
-  const list = range(300);
-  const api = new SimulatedApi(plenty, { ...LIST, body: '/id' });
-  api.answer = paged(() => list);
-  const stream = api.subscribe(1);
+test('a list that is too long from the start is stale, and not its first page', async () => {
+  const api = new SimulatedApi(plenty, LIST, { ...LIST, body: '/id', next: 'none' });
+  api.answer = paged(() => range(300));
+  const [all, first] = [api.subscribe(1), api.subscribe(1, 1)];
   await api.run(5);
-  list.unshift(300);
-  await api.run(10);
-  assert.deepEqual(stream.events, ['0=0', '1=1', 'loaded', '-1', '300=300']);
-  assert.equal(api.requests.length, 101);
-  assert.match(JSON.stringify(api.warnings), /only its first page is read/);
-});
-
-test('a link to the last page shows at once that a list is too long', async () => {
-  const api = new SimulatedApi(plenty, { ...LIST, body: '/id' });
-  api.answer = () => json(items(1), { link: '<?page=2>; rel="next", <?per_page=1&page=101>; rel="last"' });
-  const stream = api.subscribe(1);
-  await api.run(5);
-  assert.deepEqual([stream.events, api.requests.length], [['1=1', 'loaded'], 1]);
+  assert.match(all.events.join(), /^stale: api: the list has more than 100 pages; raise "maxPages"[^=]*$/);
+  assert.deepEqual(first.events, ['0=0', '1=1', 'loaded']);
 });
 
 test('a list that has been read across pages is stale when it becomes too long', async () => {
@@ -245,7 +233,7 @@ test('a list that has been read across pages is stale when it becomes too long',
   await api.run(5);
   list = range(300).reverse();
   await api.run(10);
-  assert.deepEqual(stream.events.slice(5), ['stale: api: the list has more than 100 pages; raise "maxPages"']);
+  assert.match(stream.events.slice(5).join(), /^stale: api: the list has more than 100 pages[^=-]*$/);
 });
 
 test('no cursor or link changes the origin or the shape of a request', async () => {
@@ -289,10 +277,9 @@ test('no cursor or link changes the origin or the shape of a request', async () 
 
 test('a validator goes only to the resource that issued it', async () => {
   const api = new SimulatedApi(plenty, { every: '1s' });
-  const dates = { date: 'Sat, 01 Jan 2000 00:00:09 GMT', 'last-modified': 'Sat, 01 Jan 2000 00:00:00 GMT' };
-  api.answer = ({ path, at, headers }) => {
+  api.answer = ({ path, at, etag }) => {
     if (path === '/1') return { status: 302, headers: { location: at < 2000 ? '/10' : '/11' } };
-    return headers['if-modified-since'] ? { status: 304 } : { body: path.slice(1), headers: dates };
+    return etag ? { status: 304 } : { body: path.slice(1), headers: { etag: 'a' } };
   };
   const stream = api.subscribe(1);
   await api.run(3.5);

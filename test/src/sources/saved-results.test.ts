@@ -73,12 +73,21 @@ test('invalidate discards the saved results of a batch, also without subscribers
   assert.equal(await polled(), 2);
 });
 
-test('a result that is too large deletes its predecessor, and a full record drops the oldest', (t) => {
-  const { record, logs } = machineOf(t)();
-  for (const id of 'abc') record.set(id, '', randomBytes(80_000).toString('base64'), 0);
-  assert.ok(isRecord(record.current));
-  record.set('b', '', randomBytes(140_000).toString('base64'), 0);
-  assert.deepEqual([[...'abc'].filter((id) => record.has(id)), logs.length], [['c'], 2]);
+test('a full record keeps its results until they are due, also after a restart', (t) => {
+  const start = machineOf(t);
+  const save = ({ record }: ReturnType<typeof start>, ids: string, size = 80_000) => {
+    for (const id of ids)
+      record.set(id, '', randomBytes(size).toString('base64'), { date: Date.now(), interval: 1000 * HOUR });
+    assert.ok(isRecord(record.current));
+    return [...'abc'].filter((id) => record.has(id)).join('');
+  };
+  const first = start();
+  assert.deepEqual([save(first, 'abc'), first.logs.length], ['ab', 1]);
+  assert.equal(save(start({ downtime: 0.6 * HOUR }), 'bc'), 'ab');
+  const last = start({ downtime: 0.6 * HOUR });
+  assert.equal(save(last, 'c'), 'bc');
+  // A result that is too large deletes its predecessor.
+  assert.deepEqual([save(last, 'b', 140_000), last.logs.length], ['c', 1]);
 });
 
 test('a dispatcher limits the total size of results, and drops unused ones first', () => {

@@ -9,7 +9,7 @@ function board(every: { list: string; summary: string }, more: object = {}) {
   const api = new SimulatedApi(
     { budget: '1000/1s' },
     { every: every.list, each: '/orders/*', key: '/id', body: '/id', ...more },
-    { every: every.summary, body: '/at' },
+    { every: every.summary, body: '/at', next: 'none' },
   );
   api.answer = firstPage;
   const timesOf = (page: string | null) =>
@@ -58,14 +58,4 @@ test('a page that fails does not affect the summary', async () => {
   await api.run(8);
   assert.match(list.events.at(-1)!, /^stale/);
   assert.deepEqual(summary.events, ['0', '2', '4', '6', '8', '10']);
-});
-
-test('the summary of a list that is too long to follow never requests a second page', async () => {
-  const { api, list, timesOf } = board({ list: '2s', summary: '2s' });
-  const headers = { etag: '"a"', link: `${NEXT.link}, <?page=500>; rel="last"` };
-  api.answer = (request) => (request.etag === undefined ? { ...firstPage(request), headers } : { status: 304 });
-  await api.run(3);
-  list.leave();
-  await api.run(4);
-  assert.deepEqual([timesOf(null), timesOf('2')], [[0, 0, 2, 4, 6], []]);
 });

@@ -84,7 +84,7 @@ export class SimulatedApi {
   readonly results = new Map<number, ResultRecord>();
   private readonly clock = { now: () => this.now };
   private readonly timers = new Timers(this.clock);
-  private readonly services: readonly HttpServiceDefinition[];
+  readonly services: readonly HttpServiceDefinition[];
 
   /** @param services The `source` of each service, without `name` and `path`, and optionally its `retry` and `contractBody`. */
   constructor(options: object, ...services: object[]) {

@@ -5,11 +5,10 @@ import { startApi, startSources } from './harness.js';
 import { SimulatedApi } from './simulated-api.js';
 
 const budget = '100/1s';
-const TABLE = { every: '10s', each: '/*', key: '/id' };
 
 test('rate limit headers pause the source whatever rule matches', async () => {
-  for (const action of ['retry', 'refuse', 'accept']) {
-    for (const status of action === 'accept' ? [429] : [200, 429, 503]) {
+  for (const action of ['retry', 'refuse', 'data']) {
+    for (const status of action === 'data' ? [429] : [200, 429, 503]) {
       const api = new SimulatedApi(
         { budget, errors: JSON.parse(`[{"has":"/error","then":"${action}"}]`) },
         { every: '1s' },
@@ -25,7 +24,7 @@ test('rate limit headers pause the source whatever rule matches', async () => {
 });
 
 test('the Retry-After of a 202 that is retried does not pause other requests', async () => {
-  const api = new SimulatedApi({ budget, errors: JSON.parse('[{"status":202,"then":"retry"}]') }, { every: '1h' });
+  const api = new SimulatedApi({ budget }, { every: '1h' });
   api.answer = ({ path }) => (path === '/1' ? { status: 202, headers: { 'retry-after': '600' } } : { body: '1' });
   for (const id of [1, 2]) {
     api.subscribe(id);
@@ -34,11 +33,11 @@ test('the Retry-After of a 202 that is retried does not pause other requests', a
   assert.equal(api.timesOf(2).length, 1);
 });
 
-test('a Retry-After that repeats the reset of a quota with room pauses only with status 429', async () => {
-  for (const action of [undefined, 'retry', 'refuse', 'accept']) {
+test('a Retry-After that repeats the reset of a quota with room pauses only with status 403 or 429', async () => {
+  for (const action of [undefined, 'retry', 'refuse', 'data']) {
     for (const [status, after, isPaused] of [
       [404, 600, false],
-      [403, 599, false],
+      [403, 599, true],
       [503, 600, false],
       [403, 60, true],
       [429, 600, true],
@@ -63,33 +62,6 @@ test('a redirect is followed only after its Retry-After', async () => {
   api.subscribe(1);
   await api.run(60);
   assert.deepEqual(api.timesOf(2), [30]);
-});
-
-test('202 and a partial 206 are data, and are logged once with their rule', async () => {
-  for (const [status, range, count] of [
-    [202, '', 1],
-    [206, 'items 0-0/9', 1],
-    [206, '0-0/1', 0],
-  ] as const) {
-    const api = new SimulatedApi({ budget }, TABLE);
-    api.answer = () => ({ status, headers: { 'content-range': range }, body: '[{"id":1}]' });
-    const { events } = api.subscribe(1);
-    await api.run(200);
-    assert.deepEqual([events, api.warnings.length], [['1={"id":1}', 'loaded'], count]);
-    for (const warning of api.warnings)
-      assert.ok(Object(warning).advice.includes(`{"status": ${status}, "then": "retry"}`));
-  }
-});
-
-test('a polled 202 is not remembered for a later stream', async () => {
-  const api = new SimulatedApi({ budget }, { every: '1h' });
-  api.answer = ({ at }) => (at === 0 ? { status: 202, body: '{}' } : { body: '7' });
-  const first = api.subscribe(1);
-  await api.run(5);
-  first.leave();
-  const second = api.subscribe(1);
-  await api.run(5);
-  assert.deepEqual([first.events, second.events], [['{}'], ['7']]);
 });
 
 test('a 202 answers a call, but is not cached', async (t) => {

@@ -81,8 +81,11 @@ for (const hasLoginPage of [false, true]) {
 }
 
 test('the exception of the module makes a stream stale, even if a rule accepts or refuses the response', async () => {
-  for (const source of [{}, { errors: ruleTo('accept') }, { errors: ruleTo('refuse') }])
+  for (const source of [{}, { errors: ruleTo('refuse') }])
     assert.deepEqual(await eventsOf(apiWith(source, () => PAGE)), [`stale: api: ${FAILURE}`]);
+  assert.deepEqual(await eventsOf(apiWith({ errors: ruleTo('data') }, () => PAGE)), [
+    `stale: api: the source answered 200, but ${FAILURE}`,
+  ]);
 });
 
 test('the rate limit headers of a response apply although the module cannot decode it', async () => {

@@ -14,14 +14,16 @@ const MAX_USERS = 16;
 /** Minimum time between two rounds of updates, in ms. Each update visits all subscribers of its stream. */
 const UPDATE_EVERY = 100;
 
+const isRetried = ({ service }: Stream): boolean => service.definition.retry !== undefined;
+
 /** Tells a runner who subscribes to each stream, so that it can share the budget among them (PROTOCOL.md §30.2). */
 export class StreamDemand implements DemandListener, TimerOwner {
   private readonly outdated = new Set<Stream>();
   /** The demand that other nodes have reported for their subscriptions. */
   private readonly ofNodes = new WeakMap<StreamMember, payload.Demand>();
   private readonly sent = new WeakMap<Upstream, string>();
-  /** The session from which each stream was first requested, or null once it has been requested from another. */
-  private readonly firstSessions = new WeakMap<Stream, object | null>();
+  /** The first request of each stream, or null once another has followed. */
+  private readonly firstRequests = new WeakMap<Stream, { session: unknown; generation: number } | null>();
   private readonly timer = new Timer(this);
   private updatedAt = Number.NEGATIVE_INFINITY;
 
@@ -42,9 +44,12 @@ export class StreamDemand implements DemandListener, TimerOwner {
 
   requested(upstream: Upstream): void {
     const stream = streamOf(upstream);
-    const { session = null } = upstream.provider;
-    const first = this.firstSessions.get(stream);
-    if (first !== session) this.firstSessions.set(stream, first === undefined ? session : null);
+    const { generation } = upstream;
+    const { session } = upstream.provider;
+    const first = this.firstRequests.get(stream);
+    if (first === undefined) this.firstRequests.set(stream, { session, generation });
+    else if (first?.session !== session || (first?.generation !== generation && !isRetried(stream)))
+      this.firstRequests.set(stream, null);
     this.sent.delete(upstream);
     this.send(upstream);
   }
@@ -59,7 +64,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
     const isFirst = !this.ofNodes.has(member);
     this.ofNodes.set(member, demand);
     // The runner must know the history of a stream that has moved here before it contacts the source.
-    if (isFirst && (demand.begun || demand.repeated)) this.sendAll(stream);
+    if (isFirst && (demand.begun || demand.repeated || demand.resumed)) this.sendAll(stream);
     else this.changed(stream);
     return true;
   }
@@ -85,7 +90,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
     if (!(isNode || standbyCodes !== undefined) || session === undefined) return;
     const stream = streamOf(upstream);
     const demand = this.demandOf(stream);
-    const text = `${demand.begun} ${demand.repeated} ${demand.users}`;
+    const text = `${demand.begun} ${demand.repeated} ${demand.resumed} ${demand.users}`;
     if (this.sent.get(upstream) === text) return;
     this.sent.set(upstream, text);
     // A node knows a subscription by its request ID, which is the generation.
@@ -98,7 +103,8 @@ export class StreamDemand implements DemandListener, TimerOwner {
     const peers = new Map<Peer['user'], Peer>();
     const users = new Map<number, number>();
     let begun = stream.hasBegun;
-    let repeated = this.firstSessions.get(stream) === null;
+    let repeated = this.firstRequests.get(stream) === null || (stream.state.isReopened && !isRetried(stream));
+    let resumed = stream.state.isResumed;
     for (const { members } of stream.allLanes()) {
       for (const member of members) {
         const { peer } = member;
@@ -108,6 +114,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
         if (remote !== undefined) {
           begun ||= remote.begun;
           repeated ||= remote.repeated;
+          resumed ||= remote.resumed;
           for (let at = 1; at < remote.users.length; at += 2) users.set(remote.users[at - 1]!, remote.users[at]!);
         } else if (peer.subscriptions < (peers.get(peer.user)?.subscriptions ?? Number.POSITIVE_INFINITY)) {
           if (peers.size < MAX_USERS || peers.has(peer.user)) peers.set(peer.user, peer);
@@ -115,6 +122,6 @@ export class StreamDemand implements DemandListener, TimerOwner {
       }
     }
     for (const [user, { id }] of peers) users.set(hashOf(user?.key ?? ''), id >>> 0);
-    return { users: [...users].slice(0, MAX_USERS).flat(), begun, repeated };
+    return { users: [...users].slice(0, MAX_USERS).flat(), begun, repeated, resumed };
   }
 }

@@ -31,12 +31,7 @@ export function requireCondition(given: unknown, at: Path, report: (at: Path, me
 
 const rule = section('A kind of response or message, and the reaction to it.', {
   ...responseConditions,
-  [THEN]: choice(
-    ['data', 'empty', 'pause', 'retry', 'refuse', 'renew', 'accept'],
-    'The reaction. Prefer "data" or "empty" to "accept", which means either, depending on the body.',
-  )
-    .required()
-    .storedAs('action'),
+  [THEN]: choice(['data', 'empty', 'pause', 'retry', 'refuse', 'renew'], 'The reaction.').required().storedAs('action'),
   secondsFrom: nonEmpty(
     'a header name or a JSON Pointer',
     'The header or location that states the duration of the pause.',
@@ -68,8 +63,8 @@ export function errorRulesOf(given: Out<typeof errors> = []): readonly ErrorRule
   return 'message' in given ? [{ ...given, has: given.message, action: 'refuse' }] : given;
 }
 
-const AMBIGUOUS_ACCEPT =
-  '"accept" takes an error page with this status for an empty result; use "data", which requires a readable body, or "empty"';
+const ACCEPT_REMOVED =
+  '"accept" has been removed: write "data" if the body is the result, or "empty" if the response means an empty list';
 
 /**
  * Checks the `errors` of a source or service.
@@ -78,12 +73,11 @@ const AMBIGUOUS_ACCEPT =
  */
 export function checkRules(problems: Problems, at: Path, rules: unknown, source: Dictionary, isFeed: boolean): void {
   for (const [index, each] of asList(rules).entries()) {
-    const { [THEN]: action, status: statuses } = asDictionary(each);
+    const action = asDictionary(each)[THEN];
     const path = [...at, 'errors', index, THEN];
     if (action === 'renew' && source.oauth === undefined) problems.report(path, '"renew" requires "oauth"');
     if (action === 'empty' && isFeed)
       problems.report(path, '"empty" applies only to polls; a feed empties its table with "messages.snapshot"');
-    if (action === 'accept' && !isFeed && [statuses].flat().some((one) => Number(one) >= 500))
-      problems.warn?.(path, AMBIGUOUS_ACCEPT);
+    if (action === 'accept') problems.report(path, ACCEPT_REMOVED);
   }
 }

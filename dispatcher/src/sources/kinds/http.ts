@@ -38,10 +38,6 @@ const sourceOptions = {
     'Maximum number of open event streams. Further requests fail with `LIMIT_EXCEEDED`.',
   ).default(100),
   keepalives,
-  earlierDate: choice(
-    ['ignore', 'fetch'],
-    'The reaction to a [304 with an earlier `Last-Modified`](source-reference.md#restored-files): `"ignore"` keeps the known version, and `"fetch"` takes the earlier one.',
-  ).having({ defaultText: '`"ignore"`, with a warning' }),
   saveResults: flag('The default of `saveResults` for the polled services of this source.').with({ default: false }),
   maxSavedAge: duration('The default of `maxSavedAge` for the services of this source.', MAX_SAVED_AGE),
 };
@@ -100,6 +96,10 @@ const serviceOptions = {
   ...feedOptions,
 };
 
+/** Whether the `source` of a service has a request that may have an effect. Only the service's own `retry` repeats it. */
+export const postsOnce = (given: unknown): boolean =>
+  asDictionary(given).once === true && asDictionary(given).post !== undefined;
+
 const WITH_CURSOR = ['cursor', 'offset', 'page'];
 const ONLY_FOR_POLLS = [...Object.keys(stateOptions), 'emptyBody', 'next', 'maxPages', 'batch'];
 const ONLY_FOR_STREAMS = [...Object.keys(feedOptions), 'until'];
@@ -136,7 +136,7 @@ function checkMode(problems: Problems, at: Path, given: Dictionary, source: Dict
       report('requires "each", to count the items', 'next');
   } else
     for (const name of ['next', 'batch', 'where', 'removed', 'missing', 'emptyBody'])
-      if (name in given) report('requires "each"', name);
+      if (name in given && !(name === 'next' && next === 'none')) report('requires "each"', name);
 }
 
 function checkTemplates(problems: Problems, at: Path, given: Dictionary, templates: TemplateCheck): void {

@@ -54,17 +54,8 @@ export function parseDocument(bytes: Uint8Array): Document | undefined {
   }
 }
 
-/** Parses JSON in the character set that a Content-Type names. Returns undefined if that is not possible. */
-export function parseInCharset(bytes: Uint8Array, contentType: string): Document | undefined {
-  const [, charset] = /;\s*charset="?([\w-]+)/i.exec(contentType) ?? [];
-  try {
-    return charset === undefined
-      ? undefined
-      : parseDocument(Buffer.from(new TextDecoder(charset, { fatal: true }).decode(bytes)));
-  } catch {
-    return undefined;
-  }
-}
+/** Decodes the value of a header, which has one character per byte. */
+export const inUtf8 = (text: string): string => Buffer.from(text, 'latin1').toString();
 
 /** Returns the bytes as text, or undefined if they are not UTF-8. */
 export function textOf(bytes: Uint8Array): string | undefined {

@@ -13,12 +13,12 @@ const MAX_ERROR_TEXT = 160;
 
 type Meaning = 'data' | 'empty';
 
-const isAccepting = ({ action }: ErrorRule): boolean => action === 'accept' || action === 'data' || action === 'empty';
+const isAccepting = ({ action }: ErrorRule): boolean => action === 'data' || action === 'empty';
 
 export interface Verdict {
   /** `doubt` refuses a request that has never worked, and retries any other. */
-  readonly action: Exclude<ErrorRule['action'], 'renew' | Meaning> | 'doubt';
-  /** What a rule declares an accepted response to be. Without it, the body decides. */
+  readonly action: Exclude<ErrorRule['action'], 'renew' | Meaning> | 'accept' | 'doubt';
+  /** What a rule declares an accepted response to be. */
   readonly meaning?: Meaning;
   readonly problem: string;
   /** How long the whole source pauses. It can accompany any action. */
@@ -35,6 +35,8 @@ export interface Verdict {
   readonly hasNewToken?: boolean;
   /** Whether no connection could be opened, which affects all requests alike. */
   readonly isUnreachable?: boolean;
+  /** Whether the source has carried out an earlier step of the request, such as the POST before a redirect. */
+  readonly hasActed?: boolean;
 }
 
 const NO_HEADERS: Header = () => null;

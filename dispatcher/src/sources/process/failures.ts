@@ -19,12 +19,36 @@ export type Reaction = 'retry' | 'refuse' | 'fail';
 
 /** @param hasWorked Whether the request or topic has had data, also before a reload or a takeover. */
 export function reactionTo(verdict: Verdict, hasWorked: boolean, { once, retry }: Repeatable = {}): Reaction {
-  const { action, topic, isByRule, isUnreachable } = verdict;
+  const { action, topic } = verdict;
   if (action === 'refuse') return hasWorked && topic !== undefined ? 'retry' : 'refuse';
   if (action === 'doubt' && !hasWorked) return 'refuse';
-  // The source has not processed a request that it has throttled or never received.
-  const isSafeToRepeat = action === 'pause' || isUnreachable || isByRule;
-  return once && retry === false && !isSafeToRepeat ? 'fail' : 'retry';
+  return once && retry === false && !isSafeToRepeat(verdict) ? 'fail' : 'retry';
+}
+
+/** Whether the source has throttled the request or has never received it, or a rule declares that it can be repeated. */
+function isSafeToRepeat({ action, status = 0, isByRule, isUnreachable, hasActed }: Verdict): boolean {
+  if (hasActed) return false;
+  // A server error can follow the work, whatever its rate limit headers say.
+  return (action === 'pause' && status < 500) || isUnreachable === true || isByRule === true;
+}
+
+/** The options of a service that decide whether one request or connection serves several users. */
+export interface Sharing {
+  readonly kind: string;
+  readonly perUser?: true;
+  readonly batch?: unknown;
+  readonly topic?: unknown;
+}
+
+/**
+ * Returns the part of a reason that the subscribers of a service may read. The upstream's text about a shared request
+ * can concern another user. It follows a colon, as in "api: the source reported: …", or is the whole of a refusal.
+ */
+export function shownReason({ kind, perUser, batch, topic }: Sharing, reason: string, isRefusal = false): string {
+  if (!perUser || (kind !== 'websocket' && (batch ?? topic) === undefined)) return reason;
+  const [source, problem, ...details] = reason.split(': ');
+  if (isRefusal) return `${source}: the source refused the request`;
+  return details.length === 0 ? reason : `${source}: ${problem}: (hidden)`;
 }
 
 /** Returns the verdict for an exception of a request or connection. */

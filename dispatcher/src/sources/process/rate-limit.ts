@@ -28,13 +28,8 @@ const NUMBER = /^\d+(\.\d+)?$/;
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 const WITH_UNITS = /(\d+(?:\.\d+)?)(ms|s|m|h)/g;
 
-/** Parses an HTTP date in any of its three formats, or an ISO 8601 time. Without a zone, the time is UTC. */
-function timeOf(text: string): number {
-  if (/^\d{4}-\d\d-\d\d[T ][\d:.]+$/.test(text)) return Date.parse(`${text.replace(' ', 'T')}Z`);
-  if (/^\d{4}-\d\d-\d\d[T ]/.test(text)) return Date.parse(text);
-  if (!/^[a-z]{3,9},? .*\d\d:\d\d:\d\d/i.test(text)) return Number.NaN;
-  return Date.parse(/(GMT|UTC|[+-]\d{4})$/.test(text) ? text : `${text} GMT`);
-}
+/** Parses an HTTP date or an ISO 8601 time. Without a zone, `Date.parse` would read local time instead of UTC. */
+const timeOf = (text: string): number => Date.parse(/(Z|GMT|UTC|[+-]\d\d:?\d\d)$/i.test(text) ? text : `${text}Z`);
 
 /** Converts seconds, a Unix time in seconds or ms, a duration such as `6m0s` or a date to the time to wait, in ms. */
 export function waitOf(given: string | null | undefined, header: Header): number | undefined {
@@ -83,7 +78,9 @@ function withoutRepeatedReset(header: Header): Header {
  * @param isTrusted Whether the source declares that every Retry-After counts.
  */
 export function requestedPause(status: number, given: Header, sent = status, isTrusted = false): Pause | undefined {
-  const header = isTrusted || isRejection(status) || isRejection(sent) ? given : withoutRepeatedReset(given);
+  // The secondary rate limit of GitHub answers 403 while the quota has requests left.
+  const isMeant = isTrusted || sent === 403 || isRejection(status) || isRejection(sent);
+  const header = isMeant ? given : withoutRepeatedReset(given);
   const isError = status >= 400;
   const inMs = header('retry-after-ms');
   if (isError && NUMBER.test(inMs ?? '')) return Number(inMs);

@@ -46,6 +46,7 @@ export function rejoin(source: SharedSource, service: SourceServiceDefinition, o
     return undefined;
   }
   outlet.wasMoved = true;
+  outlet.sharing = service;
   try {
     return source.join(service, outlet);
   } catch (error) {

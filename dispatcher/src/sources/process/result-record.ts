@@ -8,8 +8,10 @@ const MAX_RESULT = 128 * 1024;
 const MAX_BYTES = (MAX_RESULTS_DATA / 4) * 3;
 const NAME_BYTES = 16;
 const HEADER_BYTES = NAME_BYTES + 4;
-// Each repeated poll drops a further result, which may be the one that the next stream needs.
-const FULL = `the results exceed ${MAX_BYTES} bytes after compression, so the oldest are dropped, and a restart may poll all again; spread the requests over several services`;
+/** The name of the first entry, which has the Unix time in seconds at which each of the others was saved. */
+const TIMES = '0'.repeat(2 * NAME_BYTES);
+const TIME_BYTES = 4;
+const FULL = `the results exceed ${MAX_BYTES} bytes after compression, so a restart polls the further ones again; spread the requests over several services`;
 
 const nameOf = (request: string) => createHash('sha256').update(request).digest().toString('hex', 0, NAME_BYTES);
 const keyOf = (secret: string) => new Uint8Array(hkdfSync('sha256', secret, 'trunkline source state', 'result', 32));
@@ -18,6 +20,21 @@ interface ResultEvents {
   changed(): void;
   /** Called once per problem. */
   log(level: 'info' | 'warn', problem: string): void;
+}
+
+interface Entry {
+  readonly bytes: Uint8Array;
+  /** The Unix time in ms. */
+  readonly savedAt: number;
+}
+
+const sizeOf = (entry: Entry | undefined): number => (entry === undefined ? 0 : entry.bytes.length + TIME_BYTES);
+
+function entryOf(name: string, content: Uint8Array): Uint8Array {
+  const entry = Buffer.concat([Buffer.alloc(HEADER_BYTES), content]);
+  entry.write(name, 'hex');
+  entry.writeUInt32BE(content.length, NAME_BYTES);
+  return entry;
 }
 
 /**
@@ -32,8 +49,9 @@ export class ResultRecord {
   /** Undefined after a change, until the record is sent. */
   private data: string | undefined = '';
   /** Oldest first. */
-  private readonly entries = new Map<string, Uint8Array>();
-  private bytes = 0;
+  private readonly entries = new Map<string, Entry>();
+  /** Size of the entries and their times. */
+  private bytes = HEADER_BYTES;
   private readonly logged = new Set<string>();
 
   constructor(
@@ -44,7 +62,7 @@ export class ResultRecord {
   }
 
   get current(): SavedRecord {
-    this.data ??= Buffer.concat([...this.entries.values()]).toString('base64url') || NO_RESULTS;
+    this.data ??= this.entries.size === 0 ? NO_RESULTS : this.encode().toString('base64url');
     return { id: this.id, version: this.version, data: this.data };
   }
 
@@ -54,11 +72,17 @@ export class ResultRecord {
     this.version = version;
     this.data = data;
     this.entries.clear();
-    this.bytes = 0;
+    this.bytes = HEADER_BYTES;
+    let times = Buffer.alloc(0);
     for (let rest = Buffer.from(data, 'base64url'); rest.length >= HEADER_BYTES; ) {
-      const end = HEADER_BYTES + rest.readUInt32BE(NAME_BYTES);
-      this.add(rest.toString('hex', 0, NAME_BYTES), rest.subarray(0, end));
-      rest = rest.subarray(end);
+      const name = rest.toString('hex', 0, NAME_BYTES);
+      const bytes = rest.subarray(0, HEADER_BYTES + rest.readUInt32BE(NAME_BYTES));
+      const at = this.entries.size * TIME_BYTES;
+      // Release 1 saves no times, but a version is the time of the last change.
+      const savedAt = at + TIME_BYTES <= times.length ? 1000 * times.readUInt32BE(at) : version;
+      if (name === TIMES) times = bytes.subarray(HEADER_BYTES);
+      else this.add(name, { bytes, savedAt });
+      rest = rest.subarray(bytes.length);
     }
   }
 
@@ -69,7 +93,7 @@ export class ResultRecord {
   /** Returns undefined if the result is missing or damaged, or was saved with another secret. */
   get(request: string, secret: string): string | undefined {
     const name = nameOf(request);
-    const entry = this.entries.get(name);
+    const entry = this.entries.get(name)?.bytes;
     try {
       return entry && inflateRawSync(decrypt(keyOf(secret), name, entry.subarray(HEADER_BYTES))).toString();
     } catch {
@@ -77,8 +101,13 @@ export class ResultRecord {
     }
   }
 
-  /** @param date The Unix time in ms that orders the change among those of other runners. */
-  set(request: string, secret: string, text: string, date: number): void {
+  /**
+   * Saves a result, if necessary in place of those that are due. Dropping another would cost a poll after a restart, whose
+   * result would drop the next.
+   * @param date The Unix time in ms that orders the change among those of other runners.
+   * @param interval The time after which a result is due, in ms.
+   */
+  set(request: string, secret: string, text: string, { date, interval }: { date: number; interval: number }): void {
     let compressed: Uint8Array;
     try {
       compressed = deflateRawSync(text, { maxOutputLength: MAX_RESULT });
@@ -88,15 +117,22 @@ export class ResultRecord {
       return;
     }
     const name = nameOf(request);
-    const entry = Buffer.concat([Buffer.alloc(HEADER_BYTES), encrypt(keyOf(secret), name, compressed)]);
-    entry.write(name, 'hex');
-    entry.writeUInt32BE(entry.length - HEADER_BYTES, NAME_BYTES);
-    this.add(name, entry);
-    for (const oldest of this.entries.keys()) {
-      if (this.bytes <= MAX_BYTES) break;
-      this.remove(oldest);
-      this.note('warn', FULL);
+    const entry = { bytes: entryOf(name, encrypt(keyOf(secret), name, compressed)), savedAt: Date.now() };
+    let excess = this.bytes + sizeOf(entry) - sizeOf(this.entries.get(name)) - MAX_BYTES;
+    const dropped: string[] = [];
+    for (const [other, old] of this.entries) {
+      if (excess <= 0 || old.savedAt + interval > entry.savedAt) break;
+      if (other === name) continue;
+      dropped.push(other);
+      excess -= sizeOf(old);
     }
+    if (excess > 0) {
+      this.note('warn', FULL);
+      this.delete(request, date);
+      return;
+    }
+    for (const other of dropped) this.remove(other);
+    this.add(name, entry);
     this.changed(date);
   }
 
@@ -113,14 +149,23 @@ export class ResultRecord {
     this.logged.add(problem);
   }
 
-  private add(name: string, entry: Uint8Array): void {
+  private encode(): Buffer {
+    const entries = [...this.entries.values()];
+    const times = Buffer.alloc(entries.length * TIME_BYTES);
+    for (const [at, { savedAt }] of entries.entries()) times.writeUInt32BE((savedAt / 1000) >>> 0, at * TIME_BYTES);
+    // A full record of release 1 has no room for the times.
+    const first = this.bytes <= MAX_BYTES ? [entryOf(TIMES, times)] : [];
+    return Buffer.concat([...first, ...entries.map(({ bytes }) => bytes)]);
+  }
+
+  private add(name: string, entry: Entry): void {
     this.remove(name);
     this.entries.set(name, entry);
-    this.bytes += entry.length;
+    this.bytes += sizeOf(entry);
   }
 
   private remove(name: string): void {
-    this.bytes -= this.entries.get(name)?.length ?? 0;
+    this.bytes -= sizeOf(this.entries.get(name));
     this.entries.delete(name);
   }
 

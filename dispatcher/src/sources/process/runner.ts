@@ -322,7 +322,9 @@ export class SourceRunner implements Reporter {
     };
   }
 
-  private withdraw({ definition, provided, running }: Served): void {
+  private withdraw({ definition, provided, running, outlets }: Served): void {
+    // The dispatcher takes a withdrawn request for one that has not started, and sends it again.
+    for (const outlet of [...outlets.keys()]) if (isUnrepeatable(definition, outlet)) outlet.fail(INTERRUPTED);
     this.services.delete(definition.code);
     void provided?.withdraw();
     if (!('source' in definition)) this.closeSource(running);

@@ -3,6 +3,8 @@ import { isWellFormed, TrunklineError, writeJson } from '@trunkline/proto/intern
 import { isObject } from '../../options/json.js';
 import { TEMPLATE_FIELD, type TimeField, timeFieldOf, WHOLE_FIELD } from '../template-fields.js';
 
+const DAY = 86_400_000;
+
 export type Scalar = string | number | bigint | boolean;
 
 const isScalar = (value: unknown): value is Scalar => ['string', 'number', 'bigint', 'boolean'].includes(typeof value);
@@ -45,6 +47,13 @@ export function timeOf({ offset, format }: TimeField, { $now = 0 }: Fields): str
   if (format === 'unix') return Math.floor(time / 1000);
   // Some APIs reject fractions of a second.
   return new Date(time).toISOString().replace(format === 'date' ? /T.*/ : /\.\d+/, '');
+}
+
+/** Returns the first Unix time after `now` at which a field such as `{$now:date}` in the templates changes, in ms. */
+export function nextDateChange(templates: unknown, now: number): number {
+  const times = [...writeJson(templates)!.matchAll(TEMPLATE_FIELD)].map(([, , name = '']) => timeFieldOf(name));
+  const changeOf = ({ offset }: TimeField) => (Math.floor((now + offset) / DAY) + 1) * DAY - offset;
+  return Math.min(...times.flatMap((time) => (time?.format === 'date' ? changeOf(time) : [])));
 }
 
 /** @throws TrunklineError PARAMS_INVALID */

@@ -112,6 +112,11 @@ export function configurationOf(scenario: Scenario, settings: Settings): { sourc
   const params = { properties, required: Object.keys(properties) };
   return {
     sources: KINDS[kind] === 'command' ? {} : { upstream: endpointOf(scenario, settings) },
-    service: { code: CODE, params, source: sourceOf(scenario, settings), ...(!retries && { retry: false }) },
+    service: {
+      code: CODE,
+      params,
+      source: sourceOf(scenario, settings),
+      ...(kind === 'once' && retries && { retry: true }),
+    },
   };
 }

@@ -28,6 +28,8 @@ export interface FeedOutput {
 
 /** What one kind of feed adds: an HTTP response or a running command. */
 export interface FeedReader {
+  /** Whether the upstream has carried out a POST and redirected it, so that another connection would repeat it. */
+  readonly hasActed?: boolean;
   /** Opens a connection and reads it to its end. Resolves with undefined if the upstream has ended it without an error. */
   read(signal: AbortSignal): Promise<Verdict | undefined>;
   /** Returns the delay after a number of consecutive failures, in ms. */
@@ -190,7 +192,9 @@ export class Feed {
     const { problem = 'the source ended the stream' } = verdict ?? {};
     // Many servers end a response after a fixed time, and expect the client to reconnect.
     const reason = verdict === undefined && isStable ? statistics.reason(problem) : statistics.failed(problem);
-    const reaction = verdict === undefined ? 'retry' : reactionTo(verdict, this.hasWorked, service);
+    const isProven = this.hasWorked || output.outlets.some(({ isResumed }) => isResumed);
+    const hasActed = this.reader.hasActed === true;
+    const reaction = verdict === undefined ? 'retry' : reactionTo({ ...verdict, hasActed }, isProven, service);
     for (const outlet of output.outlets) {
       if (reaction === 'refuse') outlet.refuse(reason);
       // An answer cannot continue in a second response.

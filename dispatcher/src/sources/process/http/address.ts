@@ -2,7 +2,7 @@
 import { writeJson } from '@trunkline/proto/internal';
 import { bodyFormatOf } from '../../kinds/body-format.js';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
-import { textOf } from '../document.js';
+import { inUtf8 } from '../document.js';
 import type { Client, Response } from '../network/client.js';
 import type { SourceRequest } from '../network/transport.js';
 import { scalarText } from '../pointer.js';
@@ -63,10 +63,6 @@ export function requestFor({ url, body }: Address, headers: Readonly<Record<stri
   return { method: body === undefined ? 'GET' : 'POST', url, headers: all, body };
 }
 
-/** Decodes a URL from a header, which has one character per byte. Bytes that are not UTF-8 count as Latin-1. */
-export const inUtf8 = (text: string | null | undefined): string | null =>
-  typeof text === 'string' ? (textOf(Buffer.from(text, 'latin1')) ?? text) : null;
-
 /**
  * Resolves a redirect or a link to the next page.
  * @throws SourceError if it leaves the origin, which would give the source's credentials to another host.
@@ -95,7 +91,11 @@ export function redirectOf(
   client: Pick<Client, 'suspectSession'>,
 ): Address | undefined {
   if (!REDIRECTS.includes(status)) return undefined;
-  const url = resolve(inUtf8(header('location')), from.url, 'redirected to', (problem) =>
+  // Browsers continue with a GET, which is another request. A second POST could repeat an effect.
+  if (status === 301 && from.body !== undefined)
+    throw new SourceError('the source answered a POST with 301; set "path" to the new address');
+  const location = header('location');
+  const url = resolve(location && inUtf8(location), from.url, 'redirected to', (problem) =>
     client.suspectSession(problem),
   );
   if (count >= MAX_REDIRECTS) throw new SourceError(`more than ${MAX_REDIRECTS} redirects`);

@@ -45,6 +45,7 @@ export class EventStream implements FeedReader {
   readonly topics: Topics;
   readonly feed: Feed;
   readonly position: EventPosition;
+  hasActed = false;
   private readonly service: HttpServiceDefinition;
   private readonly selector: Selector;
   private readonly hookFailures: HookFailures;
@@ -157,6 +158,7 @@ export class EventStream implements FeedReader {
       if (verdict.hasNewToken && count === 0) continue;
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);
+      this.hasActed ||= redirect !== undefined && redirect.body !== address.body;
       if (redirect !== undefined) address = redirect;
       else if (body !== undefined) return { action: 'retry', problem: `the source answered ${status}` };
       else if (obstacle === undefined) return { ...response, request, url: address.url, hooks };

@@ -1,12 +1,13 @@
 import { writeJson } from '@trunkline/proto/internal';
-import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
+import { DEFAULT_MAX_PAGES, type HttpServiceDefinition, type HttpSourceDefinition } from '../../kinds/http.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
 import type { Fetcher, Page, Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
 import { addressOf } from './address.js';
-import { isPagingImplied, pagingOf } from './paging.js';
-import { type HttpPage, HttpPass } from './pass.js';
+import type { HttpPage } from './page-list.js';
+import { pagingOf } from './paging.js';
+import { HttpPass } from './pass.js';
 
 /** Every poll refers to its scope, so they share one string. */
 const scopes = new WeakMap<HttpSourceDefinition, string>();
@@ -65,7 +66,9 @@ export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
 
   pagingOf(service: HttpServiceDefinition): string | undefined {
     const paging = pagingOf(service);
-    return paging === 'none' ? undefined : writeJson([paging, isPagingImplied(service)]);
+    // The flag is part of the names under which results are saved.
+    const hasDefaults = service.next === undefined && service.maxPages === DEFAULT_MAX_PAGES;
+    return paging === 'none' ? undefined : writeJson([paging, hasDefaults]);
   }
 
   begin(target: Target<HttpServiceDefinition>, previous: readonly Page[], $keys: readonly string[] | undefined): Pass {

@@ -1,10 +1,13 @@
+import Link from 'http-link-header';
 import { isObject } from '../../../options/json.js';
-import { DEFAULT_MAX_PAGES, type HttpServiceDefinition } from '../../kinds/http.js';
+import type { HttpServiceDefinition } from '../../kinds/http.js';
+import { inUtf8 } from '../document.js';
+import type { Response } from '../network/client.js';
 import { Pointer, scalarText } from '../pointer.js';
 import { SourceError } from '../source.js';
 
 /** The forms of `next` that read the body of a page. */
-type Paging = Exclude<HttpServiceDefinition['next'], string | undefined>;
+export type Paging = Exclude<HttpServiceDefinition['next'], string | undefined>;
 
 /** How much of a list has been read, including the current page. */
 interface Progress {
@@ -12,6 +15,8 @@ interface Progress {
   readonly items: number;
   /** Whether the current page has no items. */
   readonly isEmpty: boolean;
+  /** Whether the current page may lack `more`. */
+  readonly isBare: boolean;
 }
 
 export const pagingOf = ({ next, each }: HttpServiceDefinition) => next ?? (each === undefined ? 'none' : 'link');
@@ -20,23 +25,29 @@ export const pagingOf = ({ next, each }: HttpServiceDefinition) => next ?? (each
 export const firstCursor = ({ next }: HttpServiceDefinition): number | undefined =>
   typeof next === 'object' ? (next.offset ?? next.page) : undefined;
 
-/** Whether a list's configuration says nothing about pages, so that it may be meant for the first page alone. */
-export const isPagingImplied = ({ next, each, maxPages }: HttpServiceDefinition): boolean =>
-  next === undefined && each !== undefined && maxPages === DEFAULT_MAX_PAGES;
-
-/** Returns the number of the last page if a Link header states it, and otherwise 0. */
-export const lastPageOf = (field: string | null): number =>
-  Number(/[?&]page=(\d+)/.exec(linkOf(field, 'last') ?? '')?.[1] ?? 0);
-
-/** Returns the target of the link with a relation (RFC 8288). */
-export function linkOf(field: string | null, relation: 'next' | 'last'): string | undefined {
-  for (const [, target, parameters] of (field ?? '').matchAll(/<([^>]*)>((?:"(?:[^"\\]|\\.)*"|[^<"])*)/g)) {
-    const [, quoted, plain] = /;\s*rel\s*=\s*(?:"([^"]*)"|([^\s;,]+))/i.exec(parameters!) ?? [];
+/** Returns the target of `rel="next"` in a Link header (RFC 8288), or null if the header is malformed. */
+export function nextLinkOf(field: string | null): string | undefined | null {
+  if (field === null) return undefined;
+  try {
     // Sentry announces a next page even at the end, and marks it as empty.
-    if (/;\s*results\s*=\s*"?false/i.test(parameters!)) continue;
-    if ((quoted ?? plain ?? '').toLowerCase().split(/\s+/).includes(relation)) return target;
+    return (
+      Link.parse(inUtf8(field))
+        .rel('next')
+        .find(({ results }) => results !== 'false')?.uri || undefined
+    );
+  } catch {
+    return null;
   }
-  return undefined;
+}
+
+/**
+ * Whether the status or the Content-Range of a list's last page states that items are missing.
+ * @param before Number of pages before it.
+ */
+export function isPartOfRange({ status, header }: Pick<Response, 'status' | 'header'>, before: number): boolean {
+  const [, first, last, length] = (/(\d+)-(\d+)\/(\d+)$/.exec(header('content-range') ?? '') ?? []).map(Number);
+  if (length === undefined) return status === 206 && before === 0;
+  return last! + 1 < length || (status === 206 && before === 0 && first !== 0);
 }
 
 /** The usual names of the flag, cursor or URL by which a body announces a further page. */
@@ -71,32 +82,41 @@ export function unreadPagesOf(next: HttpServiceDefinition['next'], body: unknown
   return sign && `the list seems to continue, because it has "${sign}"; ${advice}`;
 }
 
-/** Returns a warning if a list does not end at its stated total, which some APIs only estimate. */
-export function shortfallOf(next: HttpServiceDefinition['next'], body: unknown, items: number): string | undefined {
-  const pointer = typeof next === 'object' ? next.total : undefined;
-  const total = pointer === undefined ? 0 : Number(scalarText(new Pointer(pointer).first(body)));
-  if (total > 0 && items > total)
-    return `the list has ${items} items, but ${pointer} is ${total}; "next.total" must count items, not pages`;
-  return items < total ? `the list has ended after ${items} of ${total} items` : undefined;
-}
+const WRONG_TOTAL = 'remove "next.total" unless it is the exact number of items';
+
+/** With `*`, the last value counts, because many APIs continue after the ID of the last item. */
+const valueAt = (pointer: string, body: unknown): unknown => new Pointer(pointer).all(body)?.at(-1)?.value;
 
 const isBlank = (value: unknown): boolean =>
   isObject(value) || Array.isArray(value) ? Object.keys(value).length === 0 : value === false || !scalarText(value);
 
 /**
  * Returns the URL or the cursor of the next page, or undefined at the end of the list.
- * @throws SourceError if the page announces more items but does not lead to them.
+ * @throws SourceError if the page announces more items but does not lead to them, or lacks the declared flag.
  */
-export function nextPosition(paging: Paging, body: unknown, { pages, items, isEmpty }: Progress): unknown {
-  const { url, cursor, offset, page, more, total } = paging;
-  // With `*`, the last value counts, because many APIs continue after the ID of the last item.
-  const valueAt = (pointer: string) => new Pointer(pointer).all(body)?.at(-1)?.value;
-  if (more !== undefined && !valueAt(more)) return undefined;
-  if (total !== undefined && items >= Number(scalarText(valueAt(total)))) return undefined;
+export function nextPosition(paging: Paging, body: unknown, progress: Progress): unknown {
+  const { items } = progress;
+  const total = paging.total === undefined ? Number.NaN : Number(scalarText(valueAt(paging.total, body)));
+  if (total > 0 && items > total)
+    throw new SourceError(`the list has ${items} items, but ${paging.total} is ${total}; ${WRONG_TOTAL}`);
+  const position = items >= total ? undefined : positionOf(paging, body, progress);
+  if (position === undefined && items < total)
+    throw new SourceError(`the list has ended after ${items} of ${total} items; ${WRONG_TOTAL}`);
+  return position;
+}
+
+function positionOf(paging: Paging, body: unknown, { pages, items, isEmpty, isBare }: Progress): unknown {
+  const { url, cursor, offset, page, more } = paging;
+  const flag = more === undefined || valueAt(more, body);
+  if (flag === undefined && !isBare)
+    throw new SourceError(
+      `the response has no flag at ${more}; correct "next.more", or remove it if the last page omits it`,
+    );
+  if (!flag) return undefined;
   const pointer = url ?? cursor;
   // A short page does not end the list, because servers lower the page size and filter pages as they see fit.
   if (pointer === undefined) return isEmpty ? undefined : offset === undefined ? page! + pages : offset + items;
-  const position = valueAt(pointer);
+  const position = valueAt(pointer, body);
   if (url === undefined ? !isBlank(position) : typeof position === 'string' && position !== '') return position;
   if (more === undefined && (url === undefined || isBlank(position))) return undefined;
   throw new SourceError(`the list continues, but there is no ${url === undefined ? 'cursor' : 'URL'} at ${pointer}`);

@@ -46,7 +46,9 @@ export function networkError(error: unknown, what = 'no response'): SourceError 
   if (code === 'Z_BUF_ERROR') return new SourceError(TRUNCATED);
   if (/^(Z_|ERR__ERROR_)/.test(code)) return new SourceError('the body is not in the content encoding that it states');
   const advice = UNTRUSTED.test(code) ? '; set "tls.caFile" to trust this certificate' : '';
-  return new SourceError(`${what} (${code})${advice}`, UNREACHABLE.test(code));
+  // An open connection can lose its route too, after the request has been sent.
+  const wasOpen = /^(read|write)$/.test(Object(error).syscall);
+  return new SourceError(`${what} (${code})${advice}`, UNREACHABLE.test(code) && !wasOpen);
 }
 
 export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transport {

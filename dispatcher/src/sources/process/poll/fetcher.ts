@@ -15,8 +15,11 @@ export type PolledService = Omit<Selection, 'topic'> &
   Repeatable &
   Pick<
     HttpServiceDefinition,
-    'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
+    'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'next' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
   > & {
+    readonly kind: string;
+    readonly path?: string;
+    readonly command?: readonly string[];
     readonly retention?: Retention;
     readonly contractBody?: object | false;
   };
@@ -30,9 +33,11 @@ export interface Page {
   /** The status of the HTTP response. The items of a batch have none. */
   readonly status?: number;
   /** Whether an error rule has declared the response to be data. */
-  isAccepted?: boolean;
-  /** The headers that make a request for the same page conditional. */
-  validators?: Readonly<Record<string, string>>;
+  readonly isAccepted?: boolean;
+  /** Makes a request for the same page conditional. */
+  readonly etag?: string | undefined;
+  /** Why the list may continue although no page follows: a Link header, a malformed one, or a range. */
+  readonly partial?: 'link' | 'malformed' | 'range' | undefined;
 }
 
 /** The requests that fetch one complete result. Each step is paid from the budget. */
@@ -43,6 +48,8 @@ export interface Pass {
   readonly isComplete: boolean;
   /** Whether the step that has failed asks for a later page, and can be sent again. */
   readonly canRepeat: boolean;
+  /** Whether the upstream has carried out a POST, so that starting over would repeat it. */
+  readonly hasActed?: boolean;
   /** The interval that the upstream asks for, in ms. */
   readonly minInterval: number;
   /** Sends the next request. Returns a verdict if it has failed. Never rejects. */
@@ -80,9 +87,6 @@ export interface Fetcher<Service extends PolledService = PolledService> {
   /** @param previous The pages of the last pass for the same request. */
   begin(target: Target<Service>, previous: readonly Page[], keys: readonly string[] | undefined): Pass;
 }
-
-/** Whether a result may only say that it is not ready. Its streams receive it, but later ones must not. */
-export const isProvisional = ({ status, isAccepted }: Page): boolean => status === 202 && !isAccepted;
 
 export const isResponse = ({ selectedFor }: Page): boolean => selectedFor === undefined;
 

@@ -1,5 +1,6 @@
 import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { POLL_LIMITS } from '../../changed-values.js';
+import { shownReason } from '../failures.js';
 import { MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { fillText } from '../templates.js';
 import { Batch } from './batch.js';
@@ -73,12 +74,16 @@ export class PollTable<Service extends PolledService> {
     const poll = this.polls.get(ids.id) ?? this.create(ids, target);
     const { service } = target;
     // A refusal or a backoff may be what a reload has repaired.
-    if ((poll.services.get(service.code) ?? service) !== service && (poll.refusal ?? poll.failure) !== undefined) {
+    const isReloaded = (poll.services.get(service.code) ?? service) !== service;
+    const isLapsed = poll.doubt !== undefined && poll.doubt.until <= this.fetcher.context.clock.now();
+    if ((isReloaded || isLapsed) && (poll.refusal ?? poll.failure) !== undefined) {
       poll.refusal = undefined;
+      poll.doubt = undefined;
       poll.polledAt = Number.NEGATIVE_INFINITY;
     }
     poll.services.set(service.code, service);
-    if (poll.refusal !== undefined) throw new TrunklineError('REFUSED', poll.refusal);
+    if (poll.refusal !== undefined && poll.doubt === undefined)
+      throw new TrunklineError('REFUSED', shownReason(service, poll.refusal, true));
     poll.expiry.stop();
     this.unused.delete(poll);
     return poll;
@@ -161,7 +166,9 @@ export class PollTable<Service extends PolledService> {
   /** Stores the pages of a poll. Returns false if there is no room even without the unused polls. */
   retain(poll: Poll, pages: readonly Page[]): boolean {
     if (!this.resize(poll, sizeOf(pages))) return false;
-    const isSame = pages.length === poll.pages?.length && pages.every(({ text }, at) => text === poll.pages![at]!.text);
+    const isKnown = ({ text, partial }: Page, at: number) =>
+      text === poll.pages![at]!.text && partial === poll.pages![at]!.partial;
+    const isSame = pages.length === poll.pages?.length && pages.every(isKnown);
     if (!isSame) {
       this.fetcher.statistics.messages++;
       poll.version++;

@@ -1,4 +1,6 @@
+import type { Verdict } from '../error-rules.js';
 import type { Timeout } from '../source.js';
+import { nextDateChange } from '../templates.js';
 import type { Batch } from './batch.js';
 import type { Waiters } from './fair-queue.js';
 import type { Page, Pass, PolledService } from './fetcher.js';
@@ -22,11 +24,16 @@ export interface Target<Service = PolledService> {
 export interface Origin {
   /** The Unix time of the response, in ms. */
   readonly date: number;
+  /** The Unix time in ms from which the request names another date, or Infinity. */
+  readonly validUntil: number;
   /** The fetcher's scope at the request. */
   readonly scope: string | undefined;
   /** Whether the pages come from a saved result. */
   readonly isRestored: boolean;
 }
+
+export const validityOf = ({ path, post, command }: PolledService, sentAt: number): number =>
+  nextDateChange([path, post, command], sentAt);
 
 /** A complete response. */
 export interface Result {
@@ -75,6 +82,8 @@ export class Poll {
   delay: string | undefined = undefined;
   /** The reason why the source will not serve the request. */
   refusal: string | undefined = undefined;
+  /** Set if only a status such as 404 has caused the refusal, which does not apply to a stream that has had data. */
+  doubt: { readonly verdict: Verdict; readonly until: number } | undefined = undefined;
   /** The requests in progress, which can include redirects and further pages. */
   pass: Pass | undefined = undefined;
   /** Whether the upstream has announced a change since the last request began. */
@@ -108,9 +117,10 @@ export class Poll {
     this.target = { service, params };
   }
 
-  /** Whether the request has delivered a value, also before a reload or a takeover. */
+  /** Whether the request has delivered a value, also before a reload, a takeover or a restart. */
   get hasWorked(): boolean {
-    return this.pages !== undefined || [...this.readers].some(({ state }) => state.outlet.hasWorked);
+    const isProven = ({ state: { outlet } }: Reader) => outlet.hasWorked || outlet.isResumed;
+    return this.pages !== undefined || [...this.readers].some(isProven);
   }
 
   get isSaved(): boolean {
@@ -136,9 +146,16 @@ export class Poll {
     return [...this.readers].some(({ state }) => state.outlet.isOutdated);
   }
 
+  /** Whether the pages were requested for an earlier date than the templates now give. */
+  get isOfEarlierDate(): boolean {
+    return this.origin !== undefined && Date.now() >= this.origin.validUntil;
+  }
+
   /** The time at which the next request is due. */
   get dueAt(): number {
-    const delay = Math.min(this.backoff ?? this.every, this.isInvalidated ? INVALIDATED_AFTER : Infinity);
+    const { origin } = this;
+    const regular = Math.min(this.every, origin === undefined ? Infinity : origin.validUntil - origin.date);
+    const delay = Math.min(this.backoff ?? regular, this.isInvalidated ? INVALIDATED_AFTER : Infinity);
     return this.polledAt + Math.max(this.minInterval, delay);
   }
 

@@ -8,9 +8,9 @@ import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { Triage } from '../triage.js';
 import { ClockWatch } from './clock-watch.js';
 import { FairQueue } from './fair-queue.js';
-import { type Fetcher, isProvisional, isResponse, type Page, type Pass, type PolledService } from './fetcher.js';
+import { type Fetcher, isResponse, type Page, type Pass, type PolledService } from './fetcher.js';
 import { ListCheck } from './list-check.js';
-import type { Poll, Reader, Target } from './poll.js';
+import { type Poll, type Reader, type Target, validityOf } from './poll.js';
 import { PollTable } from './poll-table.js';
 import { Restorer } from './restorer.js';
 import { Results } from './results.js';
@@ -39,6 +39,7 @@ interface Job {
   polls: readonly Poll[];
   readonly isInvalidated: boolean;
   readonly scope: string | undefined;
+  readonly validUntil: number;
   /** Number of consecutive failures of the current page. */
   repeats: number;
 }
@@ -88,10 +89,11 @@ export class Poller<Service extends PolledService> implements Spender {
     };
     this.triage = new Triage(newPolls, fetcher, fetcher.limitedBy);
     this.table = new PollTable(fetcher, {
-      onDue: (poll) =>
-        this.isQueued(poll) || this.restorer.isAwaited(poll) || poll.pass !== undefined
-          ? this.markLate(poll)
-          : this.schedule(poll),
+      onDue: (poll) => {
+        if (poll.doubt !== undefined) this.settleDoubt(poll);
+        else if (this.isQueued(poll) || this.restorer.isAwaited(poll) || poll.pass !== undefined) this.markLate(poll);
+        else this.schedule(poll);
+      },
       onRoom: (poll) => this.schedule(poll),
       onForget: (poll) => {
         this.dequeue(poll);
@@ -147,6 +149,8 @@ export class Poller<Service extends PolledService> implements Spender {
     this.triage.join(poll, outlet);
     this.regroup(poll);
     this.schedule(poll);
+    // The dispatcher reports the history of a stream only after its request.
+    if (poll.doubt !== undefined) poll.due.start(0);
     return () => this.leave(poll, reader);
   }
 
@@ -211,7 +215,7 @@ export class Poller<Service extends PolledService> implements Spender {
     if (poll.readers.size > 0) {
       poll.readersChanged();
       this.regroup(poll);
-    } else if (reader.service.once || poll.pages?.some(isProvisional)) this.table.forget(poll);
+    } else if (reader.service.once) this.table.forget(poll);
     else {
       this.dequeue(poll);
       this.restorer.forget(poll);
@@ -281,7 +285,8 @@ export class Poller<Service extends PolledService> implements Spender {
     const outlets = [...poll.readers].map(({ state }) => state.outlet);
     this.enqueue(isNew ? this.queues.new : this.queues.running, poll);
     if (isNew) this.triage.add(poll, outlets);
-    const isOutdated = poll.isInvalidated || poll.hasOutdatedReader || (isNew && poll.origin?.isRestored);
+    const isOutdated =
+      poll.isInvalidated || poll.isOfEarlierDate || poll.hasOutdatedReader || (isNew && poll.origin?.isRestored);
     const intervals = poll.interval * (isNew ? LATE_INTERVALS : LATE_INTERVALS - 1);
     // A stream without a value must not look healthy for several long intervals.
     const late = isNew && poll.pages === undefined ? Math.min(intervals, this.fetcher.limits.timeout) : intervals;
@@ -358,11 +363,12 @@ export class Poller<Service extends PolledService> implements Spender {
     const polls = batched?.batch.gather(first) ?? this.table.sharing(first);
     const { target, pages, origin } = batched === undefined ? polls[0]! : first;
     const keys = batched && polls.map((poll) => poll.batched!.key);
-    const isInvalidated = polls.some((poll) => poll.isInvalidated);
+    const isInvalidated = polls.some((poll) => poll.isInvalidated || poll.isOfEarlierDate);
     const known = (batched === undefined && pages?.filter(isResponse)) || [];
-    // A validator can miss a change, so an announced one is fetched without it. A new placeholder value can name another resource.
+    // An ETag can miss a change, so an announced one is fetched without it. A new placeholder value can name another resource.
     const previous =
-      isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, validators: {} })) : known;
+      isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, etag: undefined })) : known;
+    const validUntil = validityOf(target.service, Date.now());
     const pass = fetcher.begin(target as Target<Service>, previous, keys);
     for (const poll of polls) {
       this.triage.start(poll);
@@ -371,7 +377,7 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.isInvalidated = false;
       if (poll.hasOutdatedReader) poll.due.start(OUTDATED_LATE);
     }
-    return { pass, polls, isInvalidated, scope: fetcher.scope, repeats: 0 };
+    return { pass, polls, isInvalidated, scope: fetcher.scope, validUntil, repeats: 0 };
   }
 
   private continueLater(job: Job): void {
@@ -449,10 +455,11 @@ export class Poller<Service extends PolledService> implements Spender {
         poll.pass = undefined;
         poll.due.stop();
       }
-      if (verdict === undefined) this.succeeded(polls, job);
-      else if (this.starved.has(pass) && pass.canRepeat && verdict.action === 'retry')
-        this.saveUp(polls, pass, verdict);
-      else this.rejected(polls, verdict);
+      const failure = verdict && { ...verdict, hasActed: pass.hasActed === true };
+      if (failure === undefined) this.succeeded(polls, job);
+      else if (this.starved.has(pass) && pass.canRepeat && failure.action === 'retry')
+        this.saveUp(polls, pass, failure);
+      else this.rejected(polls, failure);
       for (const poll of polls) if (this.table.has(poll)) this.schedule(poll);
     }
     if (verdict === undefined) this.fetcher.queue.budget.succeeded();
@@ -492,7 +499,7 @@ export class Poller<Service extends PolledService> implements Spender {
     this.unreachable.clear();
   }
 
-  private succeeded(polls: readonly Poll[], { pass, isInvalidated, scope }: Job): void {
+  private succeeded(polls: readonly Poll[], { pass, isInvalidated, scope, validUntil }: Job): void {
     const { statistics, context } = this.fetcher;
     const now = context.clock.now();
     const parts = this.results.divide(polls, pass);
@@ -515,7 +522,7 @@ export class Poller<Service extends PolledService> implements Spender {
       poll.succeededAt = poll.readers.size > 0 ? now : undefined;
       poll.minInterval = pass.minInterval;
       poll.failures = 0;
-      poll.origin = { date: Date.now(), scope, isRestored: false };
+      poll.origin = { date: Date.now(), validUntil, scope, isRestored: false };
       this.finish(poll, undefined, undefined);
       this.results.deliver(poll, poll.readers, pass);
       if (this.table.has(poll)) this.table.retainLastGood(poll);
@@ -545,16 +552,31 @@ export class Poller<Service extends PolledService> implements Spender {
     }
     for (const poll of polls) {
       // Any key of a shared request may be the one at fault.
-      const hasWorked = poll.hasWorked || polls.length > 1;
+      const hasWorked = poll.hasWorked || polls.length > 1 || this.saved.hasAny(poll);
       const reaction = reactionTo({ ...verdict, topic: undefined }, hasWorked, poll.target.service);
       if (reaction === 'retry') this.backOff(poll, verdict, reason);
       else {
+        const until = this.fetcher.context.clock.now() + this.fetcher.limits.grace;
         poll.refusal = reason;
+        poll.doubt = verdict.action === 'doubt' ? { verdict, until } : undefined;
         for (const { state } of [...poll.readers]) state.outlet[reaction](reason);
       }
     }
     const probe = batch?.backedOff(polls.filter(({ readers }) => readers.size > 0));
     if (probe !== undefined) probe.polledAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Refuses the streams that have joined a refused poll, unless one of them has had data, as before a restart. */
+  private settleDoubt(poll: Poll): void {
+    const [reason, { verdict }] = [poll.refusal!, poll.doubt!];
+    if (!poll.hasWorked) {
+      for (const { state } of [...poll.readers]) state.outlet.refuse(reason);
+      return;
+    }
+    poll.refusal = undefined;
+    poll.doubt = undefined;
+    this.backOff(poll, verdict, reason);
+    this.schedule(poll);
   }
 
   private backOff(poll: Poll, { action, pause, isUnreachable }: Verdict, reason: string): void {

@@ -7,7 +7,6 @@ import {
   arePagesFor,
   documentOf,
   type Fetcher,
-  isProvisional,
   NO_CONTENT,
   type Page,
   type Pass,
@@ -17,6 +16,13 @@ import { ListCheck } from './list-check.js';
 import type { Poll, Reader } from './poll.js';
 import { isExpired, type SavedResults } from './saved-results.js';
 import { type Fit, type Selected, selectedOf } from './selected.js';
+
+const ONLY_THIS_PART = 'or set "next" to "none" if this part is enough';
+const PARTIAL: Readonly<Record<NonNullable<Page['partial']>, string>> = {
+  link: `the response is one page of a list; follow its pages with "each" and "key", ${ONLY_THIS_PART}`,
+  range: `the response has only a range of the data; follow its pages with "next", ${ONLY_THIS_PART}`,
+  malformed: 'the Link header is malformed; set "next" to "none" if the response has no further pages',
+};
 
 /** Turns the responses of polls into the values of their streams. */
 export class Results {
@@ -35,9 +41,7 @@ export class Results {
    */
   divide(polls: readonly Poll[], pass: Pass): ReadonlyMap<Poll, readonly Page[]> | string {
     const [{ batched, target }] = polls as [Poll];
-    // A later pass modifies the pages of its poll, so a second poll gets copies.
-    if (batched === undefined)
-      return new Map(polls.map((poll, at) => [poll, at === 0 ? pass.pages : pass.pages.map((page) => ({ ...page }))]));
+    if (batched === undefined) return new Map(polls.map((poll) => [poll, pass.pages]));
     const byKey = new Map(polls.map((poll) => [poll.batched!.key, [] as (Item | Misfit)[]]));
     try {
       for (const page of pass.pages) {
@@ -79,15 +83,11 @@ export class Results {
         poll.lastGood.set(service.code, result);
       }
       if (service.once && pages !== undefined) {
-        if (state.mismatch !== undefined) state.outlet.refuse(state.mismatch);
         // The dispatcher delivers an answer that ends as stale, but does not cache it.
-        else
-          void state.outlet.complete(
-            undefined,
-            service.isCached && pages.some(isProvisional)
-              ? this.fetcher.statistics.reason('the source answered 202')
-              : undefined,
-          );
+        const isProvisional = service.isCached && pages[0]!.status === 202 && !pages[0]!.isAccepted;
+        const stale = isProvisional ? this.fetcher.statistics.reason('the source answered 202') : undefined;
+        if (state.mismatch === undefined) void state.outlet.complete(undefined, stale);
+        else state.outlet.refuse(state.mismatch);
       } else state.outlet.setProblem(problem ?? state.mismatch);
     }
   }
@@ -169,6 +169,7 @@ export class Results {
   private select(page: Page, document: Document, service: PolledService, listCheck: ListCheck): (Item | Misfit)[] {
     const { context, hooks } = this.fetcher;
     const { each, batch } = service;
+    if (page.partial !== undefined && service.next !== 'none') throw new SourceError(PARTIAL[page.partial]);
     const selector = this.selectors.get(service) ?? new Selector({ ...service, topic: batch?.at }, true);
     this.selectors.set(service, selector);
     let items: (Item | Misfit)[] | undefined;

@@ -1,7 +1,7 @@
 import { writeJson } from '@trunkline/proto/internal';
 import type { SourceSetting } from '../source.js';
-import { type Fetcher, isProvisional, type Page, type PolledService } from './fetcher.js';
-import type { Origin, Poll, Result } from './poll.js';
+import type { Fetcher, Page, PolledService } from './fetcher.js';
+import { type Origin, type Poll, type Result, validityOf } from './poll.js';
 import type { Fit } from './selected.js';
 
 /** The options of a service that affect neither its request nor its selection. */
@@ -26,13 +26,16 @@ const UNREADABLE =
 interface SavedResult {
   /** The Unix time of the response, in ms. */
   readonly date: number;
+  /** Null if the request names no date, and missing in the results of release 1. */
+  readonly validUntil?: number | null;
   readonly minInterval: number;
-  readonly pages: readonly Page[];
+  /** Release 1 has saved the first page of a long list with `standsAlone`. */
+  readonly pages: readonly (Page & { readonly standsAlone?: boolean })[];
   /** Whether a later response has not fitted the service, so that this result is stale at any age. */
   readonly isSuperseded?: boolean;
 }
 
-export type RestoredResult = Result & Omit<SavedResult, 'date'>;
+export type RestoredResult = Result & Pick<SavedResult, 'minInterval' | 'isSuperseded'>;
 
 /** Whether a result comes from the saved state, and is too old for the streams of a service. */
 export const isExpired = ({ date, isRestored }: Origin, { maxSavedAge }: PolledService): boolean =>
@@ -57,6 +60,10 @@ export class SavedResults {
     return this.recordOf(service)?.has(poll.id) === true;
   }
 
+  hasAny(poll: Poll): boolean {
+    return [...poll.services.values()].some((service) => this.has(poll, service));
+  }
+
   read(poll: Poll, service: PolledService): RestoredResult | undefined {
     const record = this.recordOf(service);
     if (record === undefined) return undefined;
@@ -67,13 +74,14 @@ export class SavedResults {
     if (!record.has(poll.id)) return reject('info', 'a request has no saved result, so it is polled');
     const saved = this.open(poll, service);
     if (saved === undefined) return reject('warn', UNREADABLE);
-    const { date, ...rest } = saved;
-    const origin = { date, scope: this.fetcher.scope, isRestored: true };
+    const { date, pages, minInterval, isSuperseded = pages[0]?.standsAlone === true } = saved;
+    const validUntil = saved.validUntil ?? validityOf(service, date);
+    const origin = { date, validUntil, scope: this.fetcher.scope, isRestored: true };
     if (date > Date.now() + MAX_CLOCK_SKEW)
       return reject('warn', 'a saved result is dated in the future, so it is polled again; check the clock');
     if (isExpired(origin, service))
       return reject('info', 'a saved result is older than "maxSavedAge", so it is polled again');
-    return { ...rest, origin };
+    return { pages, minInterval, isSuperseded, origin };
   }
 
   /**
@@ -87,15 +95,17 @@ export class SavedResults {
     const set = (result: SavedResult) => {
       const secret = this.secretOf(poll, service, this.fetcher.scope, result.pages[0]?.selectedFor !== undefined);
       const texts = result.pages.map(({ selectedFor: _, ...page }) => page);
-      record.set(poll.id, secret, JSON.stringify({ ...result, pages: texts }), this.date);
+      const interval = Math.max(service.every!, minInterval);
+      record.set(poll.id, secret, JSON.stringify({ ...result, pages: texts }), { date: this.date, interval });
     };
     const kept = items === undefined ? pages : [{ text: JSON.stringify(items), selectedFor: service }];
     const isOutdated = poll.isInvalidated || origin.scope !== this.fetcher.scope;
     if (fit === 'none' && !isOutdated) {
       const lastGood = this.open(poll, service);
       if (lastGood !== undefined && !lastGood.isSuperseded) set({ ...lastGood, isSuperseded: true });
-    } else if (isOutdated || fit === 'ambiguous' || pages.some(isProvisional)) record.delete(poll.id, this.date);
-    else if (!isExpired(origin, service)) set({ date: origin.date, minInterval, pages: kept });
+    } else if (isOutdated || fit === 'ambiguous') record.delete(poll.id, this.date);
+    else if (!isExpired(origin, service))
+      set({ date: origin.date, validUntil: origin.validUntil, minInterval, pages: kept });
   }
 
   /** Deletes the result of one poll, or all results of the services. */

@@ -2,6 +2,7 @@ import { type payload, TrunklineError, writeJson } from '@trunkline/proto/intern
 import { exponentialDelay } from '../../../core/backoff.js';
 import type { WebSocketServiceDefinition, WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { Budget } from '../budget.js';
+import { shownReason } from '../failures.js';
 import { HookFailures } from '../feed/hook-failures.js';
 import type { Hooks } from '../hooks.js';
 import { Client } from '../network/client.js';
@@ -203,7 +204,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const id = `${channel} ${name}`;
     const refused = this.refused.get(id);
     if (refused !== undefined && refused.until > this.parts.context.clock.now()) {
-      throw new TrunklineError('REFUSED', refused.reason);
+      throw new TrunklineError('REFUSED', shownReason(service, refused.reason, true));
     }
     let topic = this.topics.get(id);
     if (topic === undefined) {
