@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client, QueueMessage } from '@trunkline/subscriber';
+import type { Client, GapEvent, QueueMessage } from '@trunkline/subscriber';
 import type { App, User, Workload } from '../app/app.js';
 import { produce, reader, record, TICK_MS, untilTick } from '../app/record.js';
 import type { ReaderRules, Stamp } from '../ledger.js';
@@ -18,7 +18,19 @@ const newest = () => Math.floor(Date.now() / TICK_MS);
 function read({ client, name, signal }: User, workload: string, code: number, group: string, rules: ReaderRules) {
   const view = reader(`queues/defaults-${workload}`, name, { redelivers: true, ...rules }, signal);
   view.status('live');
-  client.consume(code, { group }, (message) => void view.received(message.json() as Stamp)).on('gap', view.gap);
+  let reported: GapEvent | undefined;
+  let previous = Number.POSITIVE_INFINITY;
+  const consumer = client.consume(code, { group }, (message) => {
+    const { sequence } = message;
+    // One gap at the start covers all deleted messages, also those between messages that remain.
+    if (reported !== undefined && sequence > previous + 1 && sequence - 1 <= reported.last) view.gap(reported);
+    previous = sequence;
+    view.received(message.json() as Stamp);
+  });
+  consumer.on('gap', (gap) => {
+    if (gap.reason === 'retention') reported = gap;
+    view.gap(gap);
+  });
 }
 
 /** Publishes orders, which a first group consumes, and for which ever more groups start late. */

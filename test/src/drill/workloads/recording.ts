@@ -22,7 +22,9 @@ export const recording: Workload = {
 
   clients(_, app) {
     let count = 0;
-    const post = (id: string) => call(app, `/services/audit/publish?params.user=${count++ % USERS}`, { workload, id });
+    // Like a post to a queue, a recorded one waits for a home that is restarting.
+    const post = (id: string) =>
+      call(app, `/services/audit/publish?params.user=${count++ % USERS}&timeout=30s`, { workload, id });
     produce(workload, post, 0, 250);
   },
 
