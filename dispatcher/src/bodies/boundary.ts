@@ -64,8 +64,13 @@ export class Boundary {
   message(message: Uint8Array): Uint8Array {
     const start = bodyStart(message, 0);
     if (start === message.length || this.shape?.isOpen) return message;
-    // Nobody reads the body of a tombstone, so it need not have the shape of a row.
-    if ((message[OFFSET.flags]! & Flag.REMOVED) !== 0) return withBody(message, start, '');
+    if ((message[OFFSET.flags]! & Flag.REMOVED) === 0) return this.withDeclaredBody(message, start);
+    // A deletion must arrive even if its body does not have the shape of a row.
+    const tombstone = orMisfit(() => this.withDeclaredBody(message, start));
+    return tombstone instanceof TrunklineError ? withBody(message, start, '') : tombstone;
+  }
+
+  private withDeclaredBody(message: Uint8Array, start: number): Uint8Array {
     const body = decode(message.subarray(start));
     const declared = this.text(body);
     return declared.length === body.length ? message : withBody(message, start, declared);

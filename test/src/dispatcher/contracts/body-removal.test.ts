@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { defineContract, type Schema, value } from '@trunkline/contract';
 import { describeContract } from '@trunkline/contract/internal/file';
-import { bodyIdOf } from '@trunkline/proto/internal';
+import { bodyIdOf, DataMessage, encodeMessage, Flag, Type } from '@trunkline/proto/internal';
 import { toStandardJsonSchema } from '@valibot/to-json-schema';
 import { scope, type } from 'arktype';
 import * as v from 'valibot';
@@ -168,6 +168,13 @@ test('a body is refused if undeclared fields could hide in it, but values are no
   assert.throws(() => remove(exported(libraries.zod!.tagged), '[{"kind":"c","id":1}]'), /body\[0\] matches no alt/);
   const deep = `${'{"id":1,"children":['.repeat(5000)}${']}'.repeat(5000)}`;
   assert.throws(() => remove(exported(zTree), deep), /is nested deeper than 512 levels/);
+});
+
+test('a tombstone keeps its declared fields, and loses a body that does not fit', () => {
+  const boundary = new Boundary(exported(zRow));
+  const bodyOf = (body: unknown) =>
+    new DataMessage(boundary.message(encodeMessage({ type: Type.RESPONSE, flags: Flag.REMOVED }, body)), 0).text();
+  assert.deepEqual([bodyOf(row), bodyOf('deleted')], ['{"id":1}', '']);
 });
 
 test('a sender states its body only if its library removes undeclared fields', () => {
