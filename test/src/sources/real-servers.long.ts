@@ -143,14 +143,16 @@ test(
     const sources = { github: { ...recipe.sources.github, http: `${url}/api/v1`, headers } };
     const issues = recipe.services.find(({ name }: { name: string }) => name === 'issues');
     const { client, reload } = await startSources(t, sources, [issues]);
-    const table = client.table(issues.code);
+    const [table, seen] = [client.table(issues.code), observe(client, issues.code)];
     const report = async () =>
       t.diagnostic(
         `${table.size} rows, ${table.status} (${table.reason}), ${(await figuresOf(client))[0]!.requests} requests`,
       );
     await until(() => table.size > 0 || /raise "maxPages"/.test(table.reason), 'the limit is reported', 3 * PATIENCE);
     await report();
-    assert.deepEqual([table.size, table.status], [0, 'stale']);
+    await until(() => seen.state === 'stale', 'the stream is stale', PATIENCE);
+  // A table that has never been complete shows the reason while it is loading.
+  assert.deepEqual([table.size, table.status], [0, 'loading']);
     await reload(sources, [{ ...issues, source: { ...issues.source, maxPages: 200 } }]);
     await until(() => table.status === 'live', 'the list is complete', 3 * PATIENCE);
     await report();
