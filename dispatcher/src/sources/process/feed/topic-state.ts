@@ -10,6 +10,7 @@ import { type SeenSnapshots, SnapshotWait } from './snapshot-wait.js';
 export const ENTRY_BYTES = 100;
 
 const WAITING = 'waiting for the current values';
+const TORN = 'the source has lost a message, and waits for its feed to send the rows again';
 
 /** What the feeds of one source share. */
 export interface FeedParts {
@@ -153,7 +154,11 @@ export class TopicState {
     const { service } = this;
     const hasState = service.loadWait !== 0 && (service.retention.keep === 'last' || maxKeysOf(service) > 0);
     this.needsRenewal = this.isTable || hasState;
-    if (this.isTable) for (const { load } of this.outlets) load.doubt();
+    if (!this.isTable) return;
+    for (const outlet of this.outlets) {
+      outlet.load.doubt();
+      this.report(outlet);
+    }
   }
 
   /** @param isKeyless Whether only an item without a key is lost, which changes no row. */
@@ -183,7 +188,12 @@ export class TopicState {
     this.retain(key, body);
     if (this.needsRenewal && !this.isTable && this.service.retention.keep === 'last') this.needsRenewal = false;
     this.isBehind = false;
-    for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body);
+    for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body, this.torn);
+  }
+
+  /** An unreadable message may have added a row, so a table stays stale even if it has no rows or all of them change. */
+  private get torn(): string | undefined {
+    return this.needsRenewal && this.isTable ? this.parts.statistics.reason(TORN) : undefined;
   }
 
   /** Removes a row that fails `where`. Streams that never had the row get no tombstone, which would reveal its key. */
@@ -199,7 +209,7 @@ export class TopicState {
     this.hasSnapshot = isTable;
     if (isTable || this.initialKeys?.hasBegun) this.received(key, isTable);
     this.retain(key, undefined);
-    for (const outlet of holders) outlet.event(key, undefined);
+    for (const outlet of holders) outlet.event(key, undefined, this.torn);
   }
 
   /** Notes an empty list, or the data of another topic of the same snapshot. Either shows that the table may be empty. */
@@ -211,6 +221,7 @@ export class TopicState {
   /** Prepares for the items of a declared snapshot. One without a known end is collected as after a reconnection. */
   beginSnapshot(isWhole: boolean): void {
     if (!isWhole && this.isCollecting) this.finish();
+    if (isWhole) this.needsRenewal = false;
     const startsOver = this.isLossy || (!isWhole && this.values.size > 0);
     if (startsOver) this.restart();
     if (this.phase === 'closed') this.setProblem(undefined);
@@ -224,8 +235,8 @@ export class TopicState {
   endSnapshot(keys: ReadonlySet<string>): void {
     for (const key of this.values.keys())
       if (key !== '' && !keys.has(key)) this.deliver({ topic: undefined, key, body: undefined });
-    this.needsRenewal = false;
     this.finish();
+    for (const outlet of this.outlets) this.report(outlet);
   }
 
   /** Ends the wait for the initial keys. */
@@ -286,7 +297,7 @@ export class TopicState {
     const wait = this.isLossy ? `the retained messages exceed ${MAX_RETAINED_BYTES} bytes` : WAITING;
     // After a reload or a takeover, the budget can delay the first connection for long.
     const isWaiting = this.held.has(outlet) || (this.phase === 'closed' && outlet.hasWorked);
-    outlet.setProblem(this.problem ?? (isWaiting ? this.parts.statistics.reason(wait) : undefined));
+    outlet.setProblem(this.problem ?? (isWaiting ? this.parts.statistics.reason(wait) : this.torn));
   }
 
   private endSnapshotWait(): void {
@@ -326,6 +337,7 @@ export class TopicState {
     if (!this.needsRenewal || !this.isTable) return;
     outlet.load.doubt();
     outlet.load.gap();
+    this.report(outlet);
   }
 
   private retain(key: string, body: string | undefined): void {

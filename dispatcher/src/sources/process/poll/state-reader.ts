@@ -9,8 +9,7 @@ export class StateReader {
   fit: Fit | undefined = undefined;
   /** The reason why the last response does not fit the service. */
   mismatch: string | undefined = undefined;
-  /** The last values, while the response has several pages. */
-  private paged: ReadonlyMap<string, string> | undefined = undefined;
+  private previous: ReadonlyMap<string, string> | undefined = undefined;
   /** The keys that one pass has missed. They may only have moved to a page that had been read already. */
   private doubted = new Set<string>();
   private skipped = 0;
@@ -44,12 +43,12 @@ export class StateReader {
   private withDoubted(values: Map<string, string>, isPaged: boolean): Map<string, string> {
     const { doubted } = this;
     this.doubted = new Set();
-    for (const [key, body] of (isPaged && this.paged) || []) {
+    for (const [key, body] of (isPaged && this.previous) || []) {
       if (values.has(key) || doubted.has(key)) continue;
       this.doubted.add(key);
       values.set(key, body);
     }
-    this.paged = isPaged ? values : undefined;
+    this.previous = values;
     return values;
   }
 
