@@ -104,6 +104,7 @@ export class ChangeFeed extends Upstream {
     const keepAlive = () => {
       if (!this.connections.has(connection) || !connection.runner.alive) return this.close(connection);
       this.send(connection, 'ping');
+      this.caughtUp(connection);
       world.later(KEEPALIVE, keepAlive);
     };
     world.later(KEEPALIVE, keepAlive);

@@ -29,6 +29,8 @@ export class PolledList extends Upstream {
   private readonly hasEtags: boolean;
   /** The passes since the last restart. */
   private passes: Pass[] = [];
+  /** The last complete pass before it, which a runner that has outlived its dispatcher delivers again. */
+  private remembered: Pass[] = [];
 
   constructor(
     model: Model,
@@ -48,13 +50,19 @@ export class PolledList extends Upstream {
 
   override restarted(): void {
     super.restarted();
+    this.remembered = this.lastComplete(1);
     this.passes = [];
   }
 
-  /** A row can slip between the pages of any pass. A new runner has no earlier pass to compare its first with. */
+  /** A row can slip between the pages of any pass. After a restart, the first has none to be compared with. */
   override hasHidden(id: string): boolean {
-    const last = this.passes.filter(({ isComplete }) => isComplete).slice(-2);
+    const last = this.lastComplete(2);
     return last.length > 0 && last.every(({ ids }) => !ids.has(id));
+  }
+
+  private lastComplete(count: number): Pass[] {
+    const complete = this.passes.filter(({ isComplete }) => isComplete);
+    return complete.length > 0 ? complete.slice(-count) : this.remembered;
   }
 
   private answer(url: URL, etag: string | undefined): OpenResponse | undefined {
