@@ -15,7 +15,7 @@ export class Boundary {
   /** Identifies the schema (PROTOCOL.md §51). */
   readonly id: number;
   /** Undefined if the service has no body. */
-  readonly shape: Shape | undefined;
+  readonly shape: Shape | undefined = undefined;
   /** Whether the body holds no fields and may be a string, which can also be sent as plain text. */
   private readonly allowsText: boolean;
 
