@@ -7,6 +7,7 @@ import { silentLog, Timers } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { HttpSource } from '../../../dispatcher/dist/sources/process/http/http-source.js';
+import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';
 import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
 import { Outlet } from '../../../dispatcher/dist/sources/process/outlet.js';
 import type { ResultRecord } from '../../../dispatcher/dist/sources/process/result-record.js';
@@ -108,26 +109,26 @@ export class SimulatedApi {
     });
     const log = { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) };
     const context = { clock: this.clock, timers: this.timers, log, redact: String };
+    const transport: SourceIo['transport'] = async ({ url, headers, body }) => {
+      const { origin, pathname: path, searchParams: query } = new URL(url);
+      const request = { at: this.now, origin, path, query, etag: headers['if-none-match'], headers, body };
+      this.requests.push(request);
+      const answer = this.answer(request);
+      if (answer instanceof SourceError) throw answer;
+      async function* chunks(text = '') {
+        yield new TextEncoder().encode(text);
+      }
+      return {
+        status: answer.status ?? 200,
+        header: (name) => answer.headers?.[name] ?? null,
+        cookies: answer.headers?.['set-cookie']?.split('\n'),
+        chunks: chunks(answer.body),
+      };
+    };
     const client = new Client(definition, {
-      context,
+      context: { ...context, io: { transport } as SourceIo },
       statistics: new SourceStatistics('api', context),
       budget: new Budget(this.clock, definition.budget),
-      transport: async ({ url, headers, body }) => {
-        const { origin, pathname: path, searchParams: query } = new URL(url);
-        const request = { at: this.now, origin, path, query, etag: headers['if-none-match'], headers, body };
-        this.requests.push(request);
-        const answer = this.answer(request);
-        if (answer instanceof SourceError) throw answer;
-        async function* chunks(text = '') {
-          yield new TextEncoder().encode(text);
-        }
-        return {
-          status: answer.status ?? 200,
-          header: (name) => answer.headers?.[name] ?? null,
-          cookies: answer.headers?.['set-cookie']?.split('\n'),
-          chunks: chunks(answer.body),
-        };
-      },
     });
     this.source = new HttpSource(client, this.results);
   }

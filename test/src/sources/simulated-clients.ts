@@ -3,6 +3,7 @@ import { silentLog, Timers } from '@trunkline/proto/internal';
 import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { parseDocument } from '../../../dispatcher/dist/sources/process/document.js';
 import { Hooks } from '../../../dispatcher/dist/sources/process/hooks.js';
+import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';
 import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
 import { MemoryState, type SavedState } from '../../../dispatcher/dist/sources/process/saved-state.js';
 import { type SourceContext, SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
@@ -29,7 +30,23 @@ export class SimulatedClients {
   });
   private readonly clock = { now: () => this.now };
   private readonly timers = new Timers(this.clock);
-  readonly context: SourceContext = { clock: this.clock, timers: this.timers, log: silentLog, redact: String };
+  private readonly transport: SourceIo['transport'] = async ({ body }, signal) => {
+    const form = Object.fromEntries(new URLSearchParams(body));
+    this.forms.push(form);
+    const answer = await this.answer(form);
+    signal.throwIfAborted();
+    async function* chunks() {
+      yield new TextEncoder().encode(JSON.stringify(answer));
+    }
+    return { status: 'error' in answer ? 400 : 200, header: () => null, chunks: chunks() };
+  };
+  readonly context: SourceContext = {
+    clock: this.clock,
+    timers: this.timers,
+    log: silentLog,
+    redact: String,
+    io: { transport: this.transport } as SourceIo,
+  };
 
   open(options: object, saved: SavedState = new MemoryState(), previous?: Client): Client {
     const { context } = this;
@@ -38,16 +55,6 @@ export class SimulatedClients {
       ...{ context, saved, previous },
       statistics: new SourceStatistics('api', context),
       budget: new Budget(this.clock, definition.budget),
-      transport: async ({ body }, signal) => {
-        const form = Object.fromEntries(new URLSearchParams(body));
-        this.forms.push(form);
-        const answer = await this.answer(form);
-        signal.throwIfAborted();
-        async function* chunks() {
-          yield new TextEncoder().encode(JSON.stringify(answer));
-        }
-        return { status: 'error' in answer ? 400 : 200, header: () => null, chunks: chunks() };
-      },
     });
   }
 

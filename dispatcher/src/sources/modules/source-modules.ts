@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { type SourcesDefinition, withoutSecrets } from '../definitions.js';
 import type { ModuleCode, ModuleDefinition } from '../module-code.js';
 import { type ProbeResult, probeModule } from './probe.js';
@@ -75,15 +76,11 @@ export class SourceModules {
   async prepare(definition: SourcesDefinition): Promise<ModuleProblem[]> {
     const probes = this.probeAll(definition, new Map());
     this.prepared.set(definition, probes);
-    let timer: NodeJS.Timeout | undefined;
-    const patience = new Promise((resolve) => {
-      timer = setTimeout(resolve, PATIENCE);
-    });
+    const patience = delay(PATIENCE, undefined, { ref: false });
     const waits = modulesOf(definition).map(([name, { path }]) =>
       this.working.has(name) ? probes.get(path)!.done : Promise.race([probes.get(path)!.done, patience]),
     );
     await Promise.all(waits);
-    clearTimeout(timer);
     return problemsOf(definition, probes).filter(({ source }) => this.working.has(source));
   }
 

@@ -1,3 +1,4 @@
+import { onAbort } from '@trunkline/proto/internal';
 import { BAN_PAUSE, type Budget } from './budget.js';
 import type { Verdict } from './error-rules.js';
 import { Line } from './line.js';
@@ -47,13 +48,12 @@ export class BudgetQueue {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       if (this.waiting.size >= MAX_WAITING) throw new SourceError('too many requests wait for the budget');
-      const abort = () => {
+      const unlisten = onAbort(signal, () => {
         this.waiting.delete(spender);
         this.triage.delete(spender);
         reject(signal.reason);
-      };
-      const spender = { isReady: () => true, spend: () => resolve(signal.removeEventListener('abort', abort)) };
-      signal.addEventListener('abort', abort);
+      });
+      const spender = { isReady: () => true, spend: () => resolve(unlisten()) };
       if (opening !== undefined) {
         this.triage.add(spender, opening.outlets);
         opening.onJoin = (outlet) => this.triage.join(spender, outlet);

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { NO_LINE, NO_SERVICE, OFFSET, payload, readU32, type Session, Type } from '@trunkline/proto/internal';
+import { NO_LINE, NO_SERVICE, OFFSET, payload, readU32, type Session, Type, Waiters } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher';
 import type { Grants } from './permit.js';
 import type { ResultRecord } from './result-record.js';
 import type { Sharing } from './rotation-guard.js';
 import type { SavedBudget } from './saved-budget.js';
 import type { SealedRecord } from './sealed-record.js';
-import { type SourceContext, Timeout } from './source.js';
+import { type SourceContext, SourceError, Timeout, withTimeout } from './source.js';
 import type { StoredState } from './stored-state.js';
 
 /** Longest interval between two reports, in ms. */
@@ -63,8 +63,8 @@ export class Dispatchers implements Sharing {
   private readonly links = new Map<Session, Link>();
   private readonly nextReport: Timeout;
   private readonly resultsReport: Timeout;
-  /** Called after each answer and each lost session. */
-  private readonly waiting = new Set<() => void>();
+  /** Resolved after each answer and each lost session. */
+  private readonly news = new Waiters();
   private interval = REPORT_EVERY;
   private sealedAt = Number.NEGATIVE_INFINITY;
   private state: 'running' | 'saving' | 'closed' = 'running';
@@ -85,7 +85,7 @@ export class Dispatchers implements Sharing {
   lost(session: Session): void {
     this.links.delete(session);
     for (const { grants } of this.reporter.stakes.values()) grants.set(session, undefined);
-    for (const check of [...this.waiting]) check();
+    this.news.resolve();
   }
 
   status(session: Session, batch: Uint8Array, at: number, subscription: Subscription | undefined): void {
@@ -169,39 +169,27 @@ export class Dispatchers implements Sharing {
   private answeredUntil(isDone: () => boolean): Promise<void> {
     if (isDone()) return Promise.resolve();
     this.reportSoon();
-    return this.inTime((done) => {
-      const check = () => isDone() && done();
-      this.waiting.add(check);
-      return () => this.waiting.delete(check);
+    return this.inTime(async (signal) => {
+      while (!isDone()) await this.news.wait(signal);
     });
   }
 
   /** Resolves when the sources cannot save any more values, and the last ones are stored. */
   private settle(stakes: readonly Stake[]): Promise<void> {
-    return this.inTime((done) => {
-      void Promise.all(stakes.map(({ saved }) => saved.idle()))
-        .then(() =>
-          this.store(
-            stakes.flatMap(({ saved }) => saved.records),
-            stakes.flatMap(({ results }) => [...results.values()]),
-          ),
-        )
-        .then(done);
-      return () => {};
+    return this.inTime(async () => {
+      await Promise.all(stakes.map(({ saved }) => saved.idle()));
+      const records = stakes.flatMap(({ saved }) => saved.records);
+      await this.store(
+        records,
+        stakes.flatMap(({ results }) => [...results.values()]),
+      );
     });
   }
 
-  /** @param start Calls `done` later, and returns its cleanup. */
-  private inTime(start: (done: () => void) => () => void): Promise<void> {
-    return new Promise((resolve) => {
-      const done = () => {
-        limit.stop();
-        cleanUp();
-        resolve();
-      };
-      const limit = new Timeout(this.context.timers, done);
-      const cleanUp = start(done);
-      limit.start(STORE_WITHIN);
+  /** Resolves when the task ends or its time is up, because a dispatcher that does not answer must not block a source. */
+  private inTime(task: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    return withTimeout({ timers: this.context.timers, ms: STORE_WITHIN, what: 'no answer' }, task).catch((error) => {
+      if (!(error instanceof SourceError)) throw error;
     });
   }
 
@@ -236,7 +224,7 @@ export class Dispatchers implements Sharing {
     const all = [...this.links.values()].map(({ membership }) => membership);
     this.membership = all.find((each) => each === 'member') ?? all.find((each) => each === 'alone') ?? 'none';
     if (this.state === 'running') this.apply(session, link, answer);
-    for (const check of [...this.waiting]) check();
+    this.news.resolve();
   }
 
   private apply(session: Session, link: Link, { time, validMs, grants: all }: payload.SourceGrants): void {

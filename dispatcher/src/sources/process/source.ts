@@ -1,4 +1,4 @@
-import { type Clock, type Log, MAX_DELAY, type payload, Timer, type Timers } from '@trunkline/proto/internal';
+import { type Clock, type Log, MAX_DELAY, onAbort, type payload, Timer, type Timers } from '@trunkline/proto/internal';
 import { Throttle } from '../../access/throttle.js';
 import { exponentialDelay } from '../../core/backoff.js';
 import type { SourceIo } from './io.js';
@@ -63,7 +63,7 @@ export interface SourceSetting {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
   /** The source of the same name that a reload replaces, whose budget and pauses still apply. */
-  readonly previous: unknown;
+  readonly previous?: unknown;
   readonly permit: Permit;
   readonly saved: SavedState;
   readonly savedBudget?: SavedBudget;
@@ -115,6 +115,32 @@ export class Timeout {
   stop(): void {
     this.timers.stop(this.timer);
   }
+}
+
+/**
+ * Runs a task with a signal that aborts at the time limit or with `outer`. Rejects then even if the task ignores it.
+ * @param what Begins the message of the timeout, as in "no response".
+ */
+export function withTimeout<T>(
+  { timers, ms, what, outer }: { timers: Timers; ms: number; what: string; outer?: AbortSignal },
+  task: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  return new Promise((resolve, reject) => {
+    const abort = (reason: unknown) => {
+      reject(reason);
+      controller.abort(reason);
+    };
+    const timer = new Timeout(timers, () => abort(new SourceError(`${what} within ${ms / 1000} s`)));
+    outer?.throwIfAborted();
+    timer.start(ms);
+    const unlisten = outer && onAbort(outer, () => abort(outer.reason));
+    const done = () => {
+      timer.stop();
+      unlisten?.();
+    };
+    task(controller.signal).then(resolve, reject).finally(done);
+  });
 }
 
 /** The counters and the last error of one source. They outlive reloads. */

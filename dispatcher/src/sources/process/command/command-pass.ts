@@ -6,7 +6,7 @@ import { readBody } from '../network/transport.js';
 import { TEXT } from '../outlet.js';
 import type { Fetcher, Page, Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
-import { Timeout } from '../source.js';
+import { Timeout, withTimeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
 
 /** Time that the error output of a command may lag behind its exit, in ms. */
@@ -70,10 +70,8 @@ export class CommandPass implements Pass {
   }
 
   private hasErrors({ hasErrors }: Run): Promise<boolean> {
-    return new Promise((resolve) => {
-      new Timeout(this.fetcher.context.timers, () => resolve(false)).start(ERRORS_WITHIN);
-      void hasErrors.then(resolve);
-    });
+    const limit = { timers: this.fetcher.context.timers, ms: ERRORS_WITHIN, what: 'no error output' };
+    return withTimeout(limit, () => hasErrors).catch(() => false);
   }
 
   private accept(text: string | undefined, hasOutput: boolean): string | undefined {

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { canRenew } from '../../changed-values.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -13,13 +12,12 @@ import { Hooks } from '../hooks.js';
 import { type Permit, UNLIMITED } from '../permit.js';
 import type { Header } from '../rate-limit.js';
 import { MemoryState, type SavedState } from '../saved-state.js';
-import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
+import { type SourceContext, SourceError, type SourceStatistics, Timeout, withTimeout } from '../source.js';
 import { Agents } from './agent.js';
 import { CookieJar } from './cookies.js';
 import { addToken } from './login.js';
 import { OAuth, type Requester } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
-import { TokenEndpoint } from './token-endpoint.js';
 import {
   networkError,
   nodeTransport,
@@ -62,8 +60,6 @@ export interface ClientParts {
   readonly budget: Budget;
   readonly permit?: Permit;
   readonly saved?: SavedState;
-  /** Default: the network. */
-  readonly transport?: Transport;
   /** The client of the source that a reload replaces. */
   readonly previous?: Client | undefined;
 }
@@ -91,8 +87,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private readonly transport: Transport;
   private oauth: OAuth | undefined = undefined;
   private requester: Requester | undefined = undefined;
-  /** The transport that replaces the network. */
-  private readonly simulated: Transport | undefined = undefined;
   /** The token of each prepared request, by its headers. A module may have moved the token or changed its scheme. */
   private readonly tokens = new WeakMap<object, AccessToken>();
   private readonly tokenCheck: Timeout;
@@ -101,27 +95,17 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
 
   constructor(
     public definition: Definition,
-    {
-      context,
-      statistics,
-      budget,
-      permit = UNLIMITED,
-      saved = new MemoryState(),
-      transport = context.io?.transport,
-      previous,
-    }: ClientParts,
+    { context, statistics, budget, permit = UNLIMITED, saved = new MemoryState(), previous }: ClientParts,
   ) {
     this.context = context;
     this.statistics = statistics;
     this.budget = budget;
     this.errors = this.createRules();
     this.agents = new Agents(definition);
-    this.transport = transport ?? nodeTransport((url) => this.agents.optionsFor(url));
-    this.simulated = transport;
+    this.transport = context.io?.transport ?? nodeTransport((url) => this.agents.optionsFor(url));
     this.queue = new BudgetQueue(budget, { context, statistics });
     this.saved = saved;
     this.permit = permit;
-    setMaxListeners(0, this.closing.signal);
     // A client certificate can be the credential of the login.
     if (previous?.definition.tls?.cert === definition.tls?.cert) this.oauth = previous?.oauth;
     this.tokenCheck = new Timeout(context.timers, () => {
@@ -178,10 +162,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private requesterFor({ url, form }: OAuthDefinition): Requester {
     const { context, saved } = this;
     const holder = { saved };
-    const endpoint = new TokenEndpoint(this.definition, context, this.simulated);
     const configured = form.refresh_token;
     const refreshToken = configured === undefined ? undefined : RefreshTokens.of(context).hold(holder, url, configured);
-    return { holder, endpoint, refreshToken };
+    return { holder, source: this.definition, refreshToken };
   }
 
   private replaceRequester(next: Requester | undefined): void {
@@ -399,26 +382,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     task: (signal: AbortSignal) => Promise<T>,
     outer: AbortSignal = this.closing.signal,
   ): Promise<T> {
-    const { timeout } = this.definition;
-    const controller = new AbortController();
-    return new Promise((resolve, reject) => {
-      const abort = (reason: unknown) => {
-        reject(reason);
-        controller.abort(reason);
-      };
-      const timer = new Timeout(this.context.timers, () =>
-        abort(new SourceError(`${what} within ${timeout / 1000} s`)),
-      );
-      const forward = () => abort(outer.reason);
-      outer.throwIfAborted();
-      timer.start(timeout);
-      outer.addEventListener('abort', forward);
-      const done = () => {
-        timer.stop();
-        outer.removeEventListener('abort', forward);
-      };
-      task(controller.signal).then(resolve, reject).finally(done);
-    });
+    return withTimeout({ timers: this.context.timers, ms: this.definition.timeout, what, outer }, task);
   }
 
   /** Implements `context.fetch`. Only the source's own host receives its credentials. */

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { exponentialDelay } from '../../../core/backoff.js';
+import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
 import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
@@ -7,7 +8,7 @@ import { backoff, type SourceContext, SourceError, type SourceStatistics, Timeou
 import { assertionFields, lacksSubject } from './assertion.js';
 import { describeRefusal, lifetimeOf, readToken, refusalWaitOf, secretsOf } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
-import type { TokenAnswer, TokenEndpoint } from './token-endpoint.js';
+import { requestToken, type TokenAnswer } from './token-endpoint.js';
 
 /** Share of a token's lifetime after which it is renewed. */
 const RENEW_AFTER = 0.8;
@@ -43,7 +44,7 @@ const isWeak = (rejection: Rejection | undefined): boolean => rejection === 'per
 /** The means by which the current client of a source requests a token. */
 export interface Requester {
   readonly holder: Holder;
-  readonly endpoint: TokenEndpoint;
+  readonly source: EndpointDefinition;
   readonly refreshToken: RefreshToken | undefined;
 }
 
@@ -260,10 +261,10 @@ export class OAuth {
     }
   }
 
-  private async obtain({ holder, endpoint, refreshToken }: Requester): Promise<AccessToken> {
+  private async obtain({ holder, source, refreshToken }: Requester): Promise<AccessToken> {
     const { definition, context } = this;
     const form = { ...definition.form, ...(await assertionFields(definition)) };
-    if (refreshToken === undefined) return this.tokenOf(context.clock.now(), await endpoint.post(form));
+    if (refreshToken === undefined) return this.tokenOf(context.clock.now(), await requestToken(source, form, context));
     const reuse = () => {
       const other = refreshToken.lastIssued;
       const isUsable = other !== undefined && other.token !== this.token && context.clock.now() < other.token.renewAt;
@@ -273,7 +274,7 @@ export class OAuth {
       const began = context.clock.now();
       context.hide?.(text);
       const usedAt = Date.now();
-      const answer = await endpoint.post({ ...form, refresh_token: text });
+      const answer = await requestToken(source, { ...form, refresh_token: text }, context);
       const { refresh_token: next } = answer.fields;
       const isGranted = answer.status < 300 || definition.success?.status?.includes(answer.status);
       if (isGranted && typeof next === 'string' && next !== '') {

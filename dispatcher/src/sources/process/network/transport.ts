@@ -67,9 +67,7 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       const options = { ...optionsFor(url), method, headers: withUtf8Id(headers), signal };
       const request = send(url, { ...options, maxHeaderSize: MAX_HEADERS }, (response) => {
         signal.removeEventListener('abort', abort);
-        const header: Header = (name) => response.headers[name]?.toString() ?? null;
-        const chunks = decompressed(response, method);
-        resolve({ status: response.statusCode!, header, cookies: response.headers['set-cookie'], chunks });
+        resolve({ ...headOf(response), chunks: decompressed(response, method) });
       });
       request.on('socket', (socket) => {
         const { bytesRead } = socket;
@@ -86,6 +84,10 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
       throw isRace ? new ReusedConnectionClosed(networkError(error).message) : error;
     });
   };
+}
+
+export function headOf({ statusCode = 0, headers }: IncomingMessage): Omit<OpenResponse, 'chunks'> {
+  return { status: statusCode, header: (name) => headers[name]?.toString() ?? null, cookies: headers['set-cookie'] };
 }
 
 /** A response without content can still name the encoding that its content would have. */

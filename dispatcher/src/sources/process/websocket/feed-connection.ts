@@ -9,7 +9,7 @@ import { isKeepalive } from '../feed/housekeeping.js';
 import type { Hooks } from '../hooks.js';
 import { redirectOf } from '../http/address.js';
 import type { Client, ConnectionContext } from '../network/client.js';
-import { networkError, type SourceRequest } from '../network/transport.js';
+import { headOf, networkError, type SourceRequest } from '../network/transport.js';
 import { compileMatch } from '../pointer.js';
 import type { Pause } from '../rate-limit.js';
 import { type SourceContext, SourceError, Timeout } from '../source.js';
@@ -115,12 +115,7 @@ export class FeedConnection {
     const options = { ...client.agents.optionsFor(url), headers, maxPayload: definition.maxBody, autoPong: false };
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
-      .on('upgrade', ({ headers }) =>
-        client.keepCookies(request, {
-          cookies: headers['set-cookie'],
-          header: (name) => headers[name]?.toString() ?? null,
-        }),
-      )
+      .on('upgrade', (response) => client.keepCookies(request, headOf(response)))
       .on('open', () => {
         client.upgraded();
         this.opened();
@@ -195,15 +190,16 @@ export class FeedConnection {
   }
 
   /** Follows a redirect of the handshake as that of an HTTP request. Any other answer is a failure. */
-  private async redirect(request: SourceRequest, { statusCode = 0, headers }: IncomingMessage, count: number) {
+  private async redirect(request: SourceRequest, message: IncomingMessage, count: number) {
     const { client } = this;
+    const { headers } = message;
     const asHttp = (url: string) => url.replace(/^ws(s?:)/i, 'http$1');
     if (headers.location !== undefined) headers.location = asHttp(headers.location);
-    const response = { status: statusCode, header: (name: string) => headers[name]?.toString() ?? null };
+    const response = headOf(message);
     const { action, pause } = client.judge(request, response);
     const next = action === 'accept' ? redirectOf(response, { url: asHttp(request.url) }, count, client) : undefined;
     if (next === undefined) {
-      this.fail(`the source answered ${statusCode}`, pause);
+      this.fail(`the source answered ${response.status}`, pause);
       return;
     }
     // Aborting a handshake emits an error.
