@@ -7,6 +7,7 @@ import { type Log, TrunklineError } from '@trunkline/proto';
 import { exponentialDelay } from '../core/backoff.js';
 import type { ProcessUsage } from '../memory/budget.js';
 import { type SourcesDefinition, withoutSecrets } from './definitions.js';
+import { readErrorOutput } from './error-output.js';
 import { SourceModules } from './modules/source-modules.js';
 
 /** A message from the dispatcher to its sources process. */
@@ -39,8 +40,6 @@ const PING_MS = 5000;
 const MAX_MISSED_PINGS = 12;
 /** Time that the process has to stop its commands and exit, before it is killed. */
 const STOP_MS = 10_000;
-/** Maximum length of a logged line of standard error, in characters. */
-const MAX_LINE = 4096;
 /** Longest temporary directory that leaves room for the socket's name, because a socket path has at most 103 bytes. */
 const MAX_TMPDIR = 60;
 
@@ -189,20 +188,13 @@ export class SourcesProcess {
 
   /** Logs the standard error of the child and its commands line by line, which keeps the log valid JSON. */
   private logErrorOutput({ stderr }: ChildProcess): void {
-    let rest = '';
     let secrets: readonly string[] = [];
-    const write = (line: string) => {
+    const redact = (line: string) => {
       secrets = this.definition?.secrets ?? secrets;
-      const text = withoutSecrets(line, secrets).slice(0, MAX_LINE);
-      if (text.trim() !== '') this.log.warn({ text }, 'error output of the sources process');
+      return withoutSecrets(line, secrets);
     };
-    stderr?.setEncoding('utf8').on('data', (chunk: string) => {
-      const lines = (rest + chunk).split('\n');
-      // Keep more than is logged, so that a secret that spans the limit is still recognized.
-      rest = lines.pop()!.slice(0, 4 * MAX_LINE);
-      for (const line of lines) write(line);
-    });
-    stderr?.on('end', () => write(rest));
+    if (stderr)
+      void readErrorOutput(stderr, redact, (text) => this.log.warn({ text }, 'error output of the sources process'));
   }
 
   private restartLater(reason: string): void {

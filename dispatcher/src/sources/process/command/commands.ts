@@ -1,5 +1,6 @@
 import { encodeParams, TrunklineError } from '@trunkline/proto';
 import { Throttle } from '../../../access/throttle.js';
+import { readErrorOutput } from '../../error-output.js';
 import type { CommandServiceDefinition } from '../../kinds/command.js';
 import type { Exited, RunningCommand } from '../io.js';
 import { Line } from '../line.js';
@@ -12,8 +13,6 @@ import { Launcher, requestVariables } from './launcher.js';
 
 /** Delay between SIGTERM and SIGKILL when a command is stopped, in ms. */
 const KILL_AFTER = 5000;
-/** Maximum length of a logged line of standard error, in characters. */
-const MAX_LINE = 4096;
 /** Time for which a line of standard error is not logged again, in ms, and the most lines that are logged in it. */
 const REPEAT_AFTER = 60_000;
 const MAX_LINES = 10_000;
@@ -117,27 +116,12 @@ export class Commands {
 
   private async logErrors(stderr: AsyncIterable<Uint8Array>, report: (hasErrors: boolean) => void): Promise<void> {
     const { context, statistics } = this.setting;
-    const decoder = new TextDecoder();
-    const write = (line: string) => {
-      const text = context.redact(line).slice(0, MAX_LINE);
-      if (text.trim() === '') return;
+    await readErrorOutput(stderr, context.redact, (text) => {
       report(true);
       context.trace?.('stderr', text);
       if (this.logged.allows(text))
         context.log.warn({ source: statistics.name, text }, 'error output of the sources process');
-    };
-    let rest = '';
-    try {
-      for await (const chunk of stderr) {
-        const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-        // Keep more than is logged, so that a secret that spans the limit is still recognized.
-        rest = lines.pop()!.slice(0, 4 * MAX_LINE);
-        for (const line of lines) write(line);
-      }
-    } catch {
-      // The output of a command that has been stopped can fail.
-    }
-    write(rest);
+    });
     report(false);
   }
 }
