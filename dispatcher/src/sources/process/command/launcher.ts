@@ -1,5 +1,4 @@
 import type { SpawnOptions } from 'node:child_process';
-import { Readable } from 'node:stream';
 import type { RunningCommand, SourceIo } from '../io.js';
 import { ProcessGroup } from './process-group.js';
 import { Watchdog } from './watchdog.js';
@@ -16,7 +15,6 @@ export class Launcher {
   private readonly running = new Set<RunningCommand>();
   /** The running commands that have been signaled to exit. */
   private readonly stopping = new Set<RunningCommand>();
-  private readonly groups = new Set<ProcessGroup>();
   private readonly watchdog: Watchdog;
 
   /** @param killAfterMs Delay between SIGTERM and SIGKILL when a command is stopped. */
@@ -63,20 +61,11 @@ export class Launcher {
 
   /** Kills all commands synchronously, for use in a process exit handler. */
   killAll(): void {
-    for (const group of this.groups) group.kill();
+    for (const command of this.running) if (command instanceof ProcessGroup) command.kill();
   }
 
-  private async spawn(program: string, args: string[], options: SpawnOptions): Promise<RunningCommand> {
+  private spawn(program: string, args: string[], options: SpawnOptions): Promise<RunningCommand> {
     const given: SpawnOptions = { ...options, stdio: ['ignore', 'pipe', this.stderr] };
-    const group = await ProcessGroup.start(program, args, given, this.watchdog, this.killAfterMs);
-    const { stdout, stderr = Readable.from([]), exited, gone } = group;
-    this.groups.add(group);
-    void gone.then(() => this.groups.delete(group));
-    const stop = () => {
-      stdout.destroy();
-      // The ID of a process group that has ended may have been reused.
-      if (this.groups.has(group)) group.stop();
-    };
-    return { stdout, stderr, exited, gone, stop };
+    return ProcessGroup.start(program, args, given, this.watchdog, this.killAfterMs);
   }
 }

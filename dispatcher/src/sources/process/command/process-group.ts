@@ -1,24 +1,22 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { TrunklineError } from '@trunkline/proto';
-import type { Exited } from '../io.js';
+import type { Exited, RunningCommand } from '../io.js';
 import type { Watchdog } from './watchdog.js';
 
 /** Interval for polling whether a process group is empty after its command has exited, in milliseconds. */
 const POLL_MS = 20;
 
 /** A command running in its own process group, so that its child processes can be stopped with it. */
-export class ProcessGroup {
-  /** Resolves when the command's main process has exited. */
+export class ProcessGroup implements RunningCommand {
   readonly exited: Promise<Exited>;
-  /** Resolves when all processes in the group have exited. */
   readonly gone: Promise<void>;
   private readonly pid: number;
   private killTimer: NodeJS.Timeout | undefined = undefined;
   private pollTimer: NodeJS.Timeout | undefined = undefined;
-  private exitedAlready = false;
+  private state: 'running' | 'exited' | 'gone' = 'running';
   private settleGone: () => void = () => {};
 
   private constructor(
@@ -33,10 +31,10 @@ export class ProcessGroup {
     });
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => {
-        this.exitedAlready = true;
+        this.state = 'exited';
         // Stop any child processes that the command left running.
         this.pollTimer = setInterval(() => this.poll(), POLL_MS);
-        this.stop();
+        this.terminate();
         resolve(exitOf(code, signal));
       });
     });
@@ -64,14 +62,20 @@ export class ProcessGroup {
     return this.child.stdout!;
   }
 
-  /** Undefined if the command inherits the standard error of this process. */
-  get stderr(): Readable | undefined {
+  /** Empty if the command inherits the standard error of this process. */
+  get stderr(): Readable {
     // A daemon that the command has left behind may hold the pipe open, which must not keep this process alive.
-    return (this.child.stderr as Socket | null)?.unref();
+    return (this.child.stderr as Socket | null)?.unref() ?? Readable.from([]);
+  }
+
+  stop(): void {
+    this.stdout.destroy();
+    // The ID of a process group that has ended may have been reused.
+    if (this.state !== 'gone') this.terminate();
   }
 
   /** Sends SIGTERM to the group, followed by SIGKILL after the grace period. */
-  stop(): void {
+  private terminate(): void {
     if (!this.signal('SIGTERM')) this.left();
     else this.killTimer ??= setTimeout(() => this.kill(), this.killAfterMs);
   }
@@ -98,7 +102,8 @@ export class ProcessGroup {
   private left(): void {
     // Postpone the cleanup if the command's `exit` event has not fired yet. The handler of that event calls this method
     // again.
-    if (!this.exitedAlready) return;
+    if (this.state === 'running') return;
+    this.state = 'gone';
     clearTimeout(this.killTimer);
     clearInterval(this.pollTimer);
     this.watchdog.remove(this.pid);
