@@ -9,23 +9,23 @@ interface Setup {
   readonly source: object;
 }
 
-/** The options that the ID of a batch leaves out, because saved results are found by that ID. */
-const UNIDENTIFYING = { saveResults: undefined, maxSavedAge: undefined };
-/** The options of a service that do not affect its values. */
-const TIMING = {
-  retention: 0,
-  loadWait: 0,
+/**
+ * The options of a polled service that change neither its requests nor the selection. Saved results are found by the ID of
+ * their batch, which has the zeros and leaves the other two out.
+ */
+export const POLL_LIMITS = {
   every: 0,
   maxPages: 0,
   maxProcesses: 0,
   timeout: 0,
-  silence: 0,
   retry: 0,
-  resumes: 0,
-  name: 0,
-  source: 0,
-  ...UNIDENTIFYING,
+  saveResults: undefined,
+  maxSavedAge: undefined,
 };
+
+/** The options of any service that do not affect its values. */
+const TIMING = { ...POLL_LIMITS, retention: 0, loadWait: 0, silence: 0, resumes: 0, name: 0, source: 0 };
+
 /** The options of an HTTP source that change neither its requests nor the selection. */
 const HTTP_LIMITS = {
   budget: 0,
@@ -40,8 +40,6 @@ const HTTP_LIMITS = {
   retryAfter: 0,
   proxy: 0,
 };
-/** The same for a polled service. */
-export const POLL_LIMITS = { every: 0, maxPages: 0, maxProcesses: 0, timeout: 0, retry: 0, ...UNIDENTIFYING };
 
 /** The options of `oauth` that do not choose the account. */
 const LOGIN_LIMITS = { refreshTokenLifetime: 0, token: 0, expiresIn: 0, send: 0, refusalWait: 0, success: 0 };

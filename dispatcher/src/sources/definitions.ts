@@ -1,6 +1,5 @@
 // The built-in sources as validated configuration. The sources process receives these definitions as plain data.
 // Durations are in ms and sizes in bytes.
-import type { HttpServiceDefinition, HttpSourceDefinition } from './kinds/http.js';
 import type { Kind, SharedKind } from './kinds/index.js';
 import type { ServiceOf } from './kinds/kind.js';
 
@@ -10,8 +9,8 @@ export const SOURCES_PROVIDER = 'sources';
 /** Minimum length of a secret that is redacted everywhere. Shorter values would also match unrelated text. */
 export const MIN_SECRET = 6;
 
-export type SourceDefinition = Readonly<ReturnType<SharedKind['source']['build']>> | HttpSourceDefinition;
-export type SourceServiceDefinition = ServiceOf<Kind> | HttpServiceDefinition;
+export type SourceDefinition = Readonly<ReturnType<SharedKind['source']['build']>>;
+export type SourceServiceDefinition = ServiceOf<Kind>;
 
 /** Everything that one sources process serves. */
 export interface SourcesDefinition {

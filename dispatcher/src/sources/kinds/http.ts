@@ -6,7 +6,7 @@ import { type Problems, paramsOf, type TemplateCheck } from '../template-check.j
 import { bodyFormatOf } from './body-format.js';
 import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import { checkRules, serviceErrors } from './errors.js';
-import type { Later, ServiceOf, SourceKind } from './kind.js';
+import type { ServiceOf, SourceKind } from './kind.js';
 import { checkSnapshots, feedOptions, keepalives, locations, MAX_SAVED_AGE, stateOptions } from './selection.js';
 import { pointer } from './values.js';
 
@@ -206,5 +206,5 @@ export const http = {
   },
 } satisfies SourceKind;
 
-export type HttpSourceDefinition = Readonly<Later<ReturnType<typeof build>, 'silence' | 'maxStreams'>>;
-export type HttpServiceDefinition = Later<ServiceOf<typeof http>, 'maxPages'>;
+export type HttpSourceDefinition = Readonly<ReturnType<typeof build>>;
+export type HttpServiceDefinition = ServiceOf<typeof http>;

@@ -57,6 +57,3 @@ export type ServiceOf<Kind extends SourceKind> = Kind extends SourceKind
         ? { readonly source: string; readonly retention: Retention }
         : { readonly name: string; readonly directory: string; readonly retention?: Retention })
   : never;
-
-/** Makes options with defaults optional that were added after a release, whose programs can build definitions. */
-export type Later<T, Key extends keyof T> = Omit<T, Key> & Partial<Pick<T, Key>>;

@@ -15,9 +15,10 @@ export type PolledService = Omit<Selection, 'topic'> &
   Repeatable &
   Pick<
     HttpServiceDefinition,
-    'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'next' | 'maxPages' | 'post' | 'saveResults' | 'maxSavedAge'
+    'code' | 'isCached' | 'perUser' | 'every' | 'batch' | 'next' | 'post' | 'saveResults' | 'maxSavedAge'
   > & {
     readonly kind: string;
+    readonly maxPages?: number;
     readonly path?: string;
     readonly command?: readonly string[];
     readonly retention?: Retention;
