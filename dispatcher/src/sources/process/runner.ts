@@ -182,12 +182,8 @@ export class SourceRunner implements Reporter {
     const tenure = this.tenureOf(id, definition.name);
     const { grants: permit, saved, results } = tenure;
     tenure.credentials = fingerprintOf(definition);
-    return {
-      id,
-      definition,
-      statistics,
-      source: openSource(definition, { context, statistics, permit, saved, results, previous: undefined }),
-    };
+    const source = openSource(definition, { context, statistics, permit, saved, results });
+    return { id, definition, statistics, source };
   }
 
   private tenureOf(id: string, source: string): Tenure {

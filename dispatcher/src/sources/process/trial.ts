@@ -58,13 +58,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
     context.timers.close();
     return saved;
   }
-  const setting = {
-    context,
-    statistics: new SourceStatistics(name, context),
-    permit: UNLIMITED,
-    saved,
-    previous: undefined,
-  };
+  const setting = { context, statistics: new SourceStatistics(name, context), permit: UNLIMITED, saved };
   const source = 'source' in service ? openSource(definition.sources[name]!, setting) : openSource(service, setting);
   const isPolled = 'every' in service;
   let messages = 0;

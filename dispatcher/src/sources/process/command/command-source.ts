@@ -33,7 +33,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
   private readonly limits: Fetcher['limits'];
   private readonly retained = { bytes: 0 };
 
-  private constructor(
+  constructor(
     private service: CommandServiceDefinition,
     private readonly setting: SourceSetting,
   ) {
@@ -55,10 +55,6 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       begin: (target) => new CommandPass(commands, target, fetcher),
     };
     this.poller = new Poller(fetcher, setting);
-  }
-
-  static open(definition: CommandServiceDefinition, setting: SourceSetting): CommandSource {
-    return new CommandSource(definition, setting);
   }
 
   /** @throws TrunklineError REFUSED or LIMIT_EXCEEDED. */

@@ -221,10 +221,8 @@ export class PollTable<Service extends PolledService> {
     const { timers } = this.fetcher.context;
     this.makeRoom();
     const batched = key === undefined ? undefined : { key, batch: this.joinBatch(request) };
-    const poll = new Poll(id, firstPageId, target, batched, (self) => ({
-      due: new Timeout(timers, () => this.events.onDue(self)),
-      expiry: new Timeout(timers, () => this.forget(self)),
-    }));
+    const due = new Timeout(timers, () => this.events.onDue(poll));
+    const poll: Poll = new Poll(id, firstPageId, target, batched, due, new Timeout(timers, () => this.forget(poll)));
     this.polls.set(id, poll);
     if (id !== firstPageId) this.lists.set(firstPageId, [...(this.lists.get(firstPageId) ?? []), poll]);
     return poll;

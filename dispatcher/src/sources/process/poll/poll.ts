@@ -88,10 +88,6 @@ export class Poll {
   pass: Pass | undefined = undefined;
   /** Whether the upstream has announced a change since the last request began. */
   isInvalidated = false;
-  /** Fires when the next request is due or, once the poll is queued, when that request is late. */
-  readonly due: Timeout;
-  /** Fires when a poll without readers is forgotten. */
-  readonly expiry: Timeout;
 
   constructor(
     readonly id: string,
@@ -100,12 +96,11 @@ export class Poll {
     /** What the readers request. It follows them, so that a reload takes effect. */
     public target: Target,
     readonly batched: { readonly batch: Batch; readonly key: string } | undefined,
-    timeouts: (poll: Poll) => { due: Timeout; expiry: Timeout },
-  ) {
-    const { due, expiry } = timeouts(this);
-    this.due = due;
-    this.expiry = expiry;
-  }
+    /** Fires when the next request is due or, once the poll is queued, when that request is late. */
+    readonly due: Timeout,
+    /** Fires when a poll without readers is forgotten. */
+    readonly expiry: Timeout,
+  ) {}
 
   /** Updates what depends on the set of readers, which must not be empty. */
   readersChanged(): void {

@@ -7,15 +7,8 @@ import { HookFailures } from '../feed/hook-failures.js';
 import type { Hooks } from '../hooks.js';
 import { Client } from '../network/client.js';
 import { maxKeysOf, type Outlet } from '../outlet.js';
-import { PERMIT_POLL, type Permit, type Standing } from '../permit.js';
-import {
-  type Leave,
-  type Source,
-  type SourceContext,
-  type SourceSetting,
-  type SourceStatistics,
-  Timeout,
-} from '../source.js';
+import { PERMIT_POLL, type Standing } from '../permit.js';
+import { type Leave, type Source, type SourceSetting, Timeout } from '../source.js';
 import { fillJson, fillText } from '../templates.js';
 import { FeedConnection, type FeedListener } from './feed-connection.js';
 import { Inbox } from './inbox.js';
@@ -41,13 +34,6 @@ interface DialSchedule {
   outage: string | undefined;
 }
 
-interface WebSocketSourceParts {
-  readonly context: SourceContext;
-  readonly statistics: SourceStatistics;
-  readonly dialing: DialSchedule;
-  readonly permit: Permit;
-}
-
 /** Multiplexes the topics that have subscribers over as few connections to one feed as its limits allow. */
 export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private readonly routers = new Map<WebSocketServiceDefinition, Router>();
@@ -65,35 +51,27 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private readonly retained = { bytes: 0 };
   private readonly inbox: Inbox;
   private readonly hookFailures: HookFailures;
+  private readonly client: Client<WebSocketSourceDefinition>;
+  private readonly dialing: DialSchedule;
 
-  private constructor(
-    private readonly client: Client<WebSocketSourceDefinition>,
-    private readonly parts: WebSocketSourceParts,
+  constructor(
+    private readonly definition: WebSocketSourceDefinition,
+    { context, statistics, previous, permit, saved }: SourceSetting,
   ) {
+    const old = previous instanceof WebSocketSource ? previous : undefined;
+    const budget = old?.client.budget ?? new Budget(context.clock, FETCH_BUDGET, permit);
+    const client = new Client(definition, { context, statistics, budget, permit, saved, previous: old?.client });
+    this.client = client;
+    this.dialing = old?.dialing ?? { notBefore: context.clock.now(), failures: 0, outage: undefined };
     this.inbox = new Inbox(client, this.routers, (topic, reason) => this.refuse(topic, reason));
-    this.hookFailures = new HookFailures(parts.context);
-    this.wakeUp = new Timeout(parts.context.timers, () => {
+    this.hookFailures = new HookFailures(context);
+    this.wakeUp = new Timeout(context.timers, () => {
       for (const { connection } of this.groups) connection?.wake();
     });
     client.queue.onPause = () => this.delayDialing(client.budget.pause);
-    this.nextDial = new Timeout(parts.context.timers, () => this.dial());
-    this.silenceCheck = new Timeout(parts.context.timers, () => this.checkTopics());
+    this.nextDial = new Timeout(context.timers, () => this.dial());
+    this.silenceCheck = new Timeout(context.timers, () => this.checkTopics());
     this.checkTopics();
-  }
-
-  static open(
-    definition: WebSocketSourceDefinition,
-    { context, statistics, previous, permit, saved }: SourceSetting,
-  ): WebSocketSource {
-    const old = previous instanceof WebSocketSource ? previous : undefined;
-    const dialing = old?.parts.dialing ?? { notBefore: context.clock.now(), failures: 0, outage: undefined };
-    const budget = old?.client.budget ?? new Budget(context.clock, FETCH_BUDGET, permit);
-    const client = new Client(definition, { context, statistics, budget, permit, saved, previous: old?.client });
-    return new WebSocketSource(client, { context, statistics, dialing, permit });
-  }
-
-  private get definition(): WebSocketSourceDefinition {
-    return this.client.definition;
   }
 
   /**
@@ -127,17 +105,17 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   }
 
   get standing(): Standing {
-    const wait = Math.min(this.definition.dialEvery, this.parts.dialing.notBefore - this.parts.context.clock.now());
+    const wait = Math.min(this.definition.dialEvery, this.dialing.notBefore - this.client.context.clock.now());
     return { ...this.client.budget.standing, waitMs: Math.max(0, Math.ceil(wait)) };
   }
 
   inherit(handover: payload.SourceHandover): void {
-    const { dialing, statistics } = this.parts;
+    const { dialing, client } = this;
     const { pauseMs, waitMs } = handover;
-    this.client.budget.inherit(handover);
+    client.budget.inherit(handover);
     this.delayDialing(Math.max(pauseMs, waitMs));
     if (pauseMs === 0) return;
-    dialing.outage = statistics.reason(`rate limited for ${Math.ceil(pauseMs / 1000)} s`);
+    dialing.outage = client.statistics.reason(`rate limited for ${Math.ceil(pauseMs / 1000)} s`);
     for (const group of this.groups) if (!group.connection) group.lost(dialing.outage);
   }
 
@@ -166,10 +144,11 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private addRoute(service: WebSocketServiceDefinition, name: string, outlet: Outlet): Route {
     const topic = this.topicFor(service, name, outlet.subscription.params);
     const isFirst = !this.routers.has(service);
-    const parts = { ...this.parts, retained: this.retained, keepalives: this.definition.keepalives };
+    const { context, statistics } = this.client;
+    const parts = { context, statistics, retained: this.retained, keepalives: this.definition.keepalives };
     const router = this.routers.get(service) ?? new Router(service, parts);
     this.routers.set(service, router);
-    const expiry = new Timeout(this.parts.context.timers, () => this.removeRoute(service, route));
+    const expiry = new Timeout(context.timers, () => this.removeRoute(service, route));
     const remembered = router.unrequested.take(name);
     const state = remembered ?? router.createState();
     const route: Route = { topic, state, expiry };
@@ -193,7 +172,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private renewIfSilent({ topic, state }: Route): void {
     const { group } = topic;
     const { connection } = group;
-    new Timeout(this.parts.context.timers, () => {
+    new Timeout(this.client.context.timers, () => {
       const isCurrent = this.groups.has(group) && group.connection === connection && group.topics.has(topic);
       if (isCurrent && state.bytes === 0 && state.outlets.size > 0) group.renew(topic);
     }).start(VALUE_WITHIN);
@@ -203,7 +182,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const channel = writeJson(fillJson(service.subscribe ?? null, params, { $topics: [''], $id: 0 }))!;
     const id = `${channel} ${name}`;
     const refused = this.refused.get(id);
-    if (refused !== undefined && refused.until > this.parts.context.clock.now()) {
+    if (refused !== undefined && refused.until > this.client.context.clock.now()) {
       throw new TrunklineError('REFUSED', shownReason(service, refused.reason, true));
     }
     let topic = this.topics.get(id);
@@ -221,11 +200,11 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     for (;;) {
       for (const group of this.groups) if (group.topics.size < topicsPerConnection) return group;
       const [removeOldest] = this.unused.values();
-      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup(this.parts.dialing.outage, this.parts));
+      if (this.groups.size < maxConnections) this.groups.add(new TopicGroup(this.dialing.outage, this.client));
       else if (removeOldest !== undefined) removeOldest();
       else {
         const problem = `already subscribed to ${topicsPerConnection * maxConnections} topics`;
-        throw new TrunklineError('LIMIT_EXCEEDED', this.parts.statistics.reason(problem));
+        throw new TrunklineError('LIMIT_EXCEEDED', this.client.statistics.reason(problem));
       }
     }
   }
@@ -265,12 +244,12 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private checkTopics(): void {
     const { topicSilence } = this.definition;
     if (topicSilence === undefined) return;
-    const now = this.parts.context.clock.now();
+    const now = this.client.context.clock.now();
     for (const topic of this.topics.values()) {
       if (!topic.isSubscribed || now - topic.heardAt < topicSilence) continue;
       topic.isSilent = true;
       topic.owesGap = true;
-      topic.setProblem(this.parts.statistics.failed(`no message for the topic for ${topicSilence / 1000} s`));
+      topic.setProblem(this.client.statistics.failed(`no message for the topic for ${topicSilence / 1000} s`));
       topic.group.resubscribe(topic);
     }
     this.silenceCheck.start(topicSilence / 4);
@@ -279,11 +258,12 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   // ---- Connections ----
 
   private scheduleDial(): void {
-    this.nextDial.start(this.parts.dialing.notBefore - this.parts.context.clock.now());
+    this.nextDial.start(this.dialing.notBefore - this.client.context.clock.now());
   }
 
   private dial(): void {
-    const { context, statistics, dialing, permit } = this.parts;
+    const { dialing } = this;
+    const { context, statistics, permit } = this.client;
     const waiting = [...this.groups].filter(({ connection }) => connection === undefined);
     const [group] = waiting.sort((a, b) => a.dialedAt - b.dialedAt);
     if (group === undefined) return;
@@ -329,7 +309,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
 
   /** Returns the messages for the next change of a connection's topics. */
   private nextMessages(group: TopicGroup, hooks: Hooks, nextId: () => number): readonly unknown[] {
-    const now = this.parts.context.clock.now();
+    const now = this.client.context.clock.now();
     const { topicsPerMessage, topicsPerConnection } = this.definition;
     for (;;) {
       const { verb, topics } = group.nextChange(topicsPerMessage, now, topicsPerConnection) ?? {};
@@ -355,12 +335,13 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
 
   /** Postpones the next connection attempt by at least `ms`. The jitter only adds to the delay. */
   private delayDialing(ms: number): void {
-    const { dialing, context } = this.parts;
-    dialing.notBefore = Math.max(dialing.notBefore, context.clock.now() + ms * (1 + Math.random() / 5));
+    const { dialing, client } = this;
+    dialing.notBefore = Math.max(dialing.notBefore, client.context.clock.now() + ms * (1 + Math.random() / 5));
   }
 
   private lost(group: TopicGroup, problem: string, pause: number | undefined): void {
-    const { dialing, context, statistics } = this.parts;
+    const { dialing } = this;
+    const { context, statistics } = this.client;
     const { dialEvery } = this.definition;
     const lasted = context.clock.now() - group.dialedAt;
     if (lasted >= MAX_DIAL_BACKOFF || group.hasDelivered) dialing.failures = 0;
@@ -384,7 +365,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private refuse(topic: Topic, reason: string): void {
     const id = `${topic.channel} ${topic.name}`;
     this.refused.delete(id);
-    this.refused.set(id, { reason, until: this.parts.context.clock.now() + this.definition.grace });
+    this.refused.set(id, { reason, until: this.client.context.clock.now() + this.definition.grace });
     if (this.refused.size > MAX_REFUSED) this.refused.delete(this.refused.keys().next().value!);
     topic.refusal = reason;
     topic.isSubscribed = false;
