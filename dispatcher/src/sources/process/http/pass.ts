@@ -38,8 +38,6 @@ export class HttpPass implements Pass {
   private hasRepeated = false;
   /** Whether the next request repeats one whose connection had closed. */
   private isResending = false;
-  /** The ETags of further pages do not apply if the credentials change during the pass. */
-  private readonly scope: string;
 
   /** @param previous The pages of the last pass. */
   constructor(
@@ -50,7 +48,6 @@ export class HttpPass implements Pass {
   ) {
     this.list = new PageList(fetcher.client, target, previous, fields);
     this.address = addressOf(this.client.definition, target, fields);
-    this.scope = fetcher.scope;
   }
 
   private get client() {
@@ -101,7 +98,7 @@ export class HttpPass implements Pass {
     const { service } = this.target;
     const hooks = await client.beforeSending(this.fetcher.loadHooks());
     const address = this.address!;
-    const etag = this.scope === this.fetcher.scope ? list.etagFor(address) : undefined;
+    const etag = list.etagFor(address);
     const given = requestFor(address, etag === undefined ? {} : { 'if-none-match': etag });
     const request = await client.beforeSending(
       client.inTime('the request was not ready', () => client.prepare(given, hooks), this.controller.signal),
