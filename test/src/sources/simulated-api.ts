@@ -141,7 +141,7 @@ export class SimulatedApi {
   }
 
   invalidate(id?: number, service = 0): void {
-    this.source.invalidate(this.services[service]!, id === undefined ? undefined : { params: { id } });
+    this.source.poller.invalidate(this.services[service]!, id === undefined ? undefined : { params: { id } });
   }
 
   /** The times of the requests for one ID, in seconds. */

@@ -16,7 +16,7 @@ import { adoptCaching, bodyIdFor, canMove, INTERRUPTED, isOnce, isUnrepeatable, 
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
-import { type Leave, type Source, type SourceContext, SourceStatistics, Timeout } from './source.js';
+import { type Leave, type SourceContext, SourceStatistics, Timeout } from './source.js';
 import { StoredState } from './stored-state.js';
 
 // `trunkline sources` serializes its reloads with this class.
@@ -230,10 +230,8 @@ export class SourceRunner implements Reporter {
   }
 
   granted(id: string, reset = 0): void {
-    const source: Pick<Source<never>, 'restoreResults' | 'resetBudget' | 'close'> | undefined = (
-      this.shared.get(id) ?? this.services.get(Number(id))?.running
-    )?.source;
-    source?.restoreResults?.();
+    const source = (this.shared.get(id) ?? this.services.get(Number(id))?.running)?.source;
+    source?.poller?.restorer.restoreWaiting();
     if (!this.stakes.get(id)!.savedBudget.reset(reset)) return;
     this.log.info({ source: id }, 'the budget of the source is reset');
     source?.resetBudget?.();
@@ -247,7 +245,7 @@ export class SourceRunner implements Reporter {
     tenure.grants.resume();
     this.dispatchers.reportSoon();
     const source = this.shared.get(id)?.source;
-    source?.resumeLogins?.();
+    source?.client?.resumeLogins();
     const { left, pauseMs, waitMs, pace } = source?.standing ?? NO_LIMITS;
     if (pauseMs === 0 && (pace === 0 || pace === FULL_PACE)) return;
     this.log.info({ source: id }, 'the pause of the source is lifted');
@@ -259,7 +257,7 @@ export class SourceRunner implements Reporter {
 
   invalidate(code: number, { all, params }: payload.Invalidation): void {
     const served = this.services.get(code);
-    served?.running.source.invalidate?.(served.definition, all ? undefined : { params: decodeParams(params) });
+    served?.running.source.poller?.invalidate(served.definition, all ? undefined : { params: decodeParams(params) });
   }
 
   /** Moves the streams of a service to its new definition. Returns false if the dispatcher must request them again. */
@@ -334,10 +332,7 @@ export class SourceRunner implements Reporter {
   /** Forgets the remembered results that no stream reads. Returns their size in bytes. */
   forgetUnused(): number {
     const sources = new Set([...this.services.values()].map(({ running }) => running.source));
-    return [...sources].reduce(
-      (bytes, source: Pick<Source<never>, 'forgetUnused' | 'close'>) => bytes + (source.forgetUnused?.() ?? 0),
-      0,
-    );
+    return [...sources].reduce((bytes, { poller }) => bytes + (poller?.forgetUnused() ?? 0), 0);
   }
 
   private closeSource({ source }: Running, after: readonly Promise<void>[] = []): void {

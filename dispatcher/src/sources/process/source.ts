@@ -42,14 +42,14 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   readonly standing?: Standing;
   /** Continues from what another runner has left. */
   inherit?(handover: payload.SourceHandover): void;
-  /** Polls the request with these params now, or all requests of the service, and forgets remembered results. */
-  invalidate?(service: Service, only?: { readonly params: unknown }): void;
-  /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */
-  forgetUnused?(): number;
-  /** Continues the polls that have waited for their saved results. */
-  restoreResults?(): void;
-  /** Ends the wait after a refused login. */
-  resumeLogins?(): void;
+  /** Missing if the kind of source polls nothing. */
+  readonly poller?: {
+    invalidate(service: Service, only?: { readonly params: unknown }): void;
+    forgetUnused(): number;
+    readonly restorer: { restoreWaiting(): void };
+  };
+  /** Missing if the kind of source has no logins. */
+  readonly client?: { resumeLogins(): void };
   /** Fills the bucket, and retries the polls that have failed. */
   resetBudget?(): void;
   /** The gauges that only the source knows. */

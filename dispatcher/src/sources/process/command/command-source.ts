@@ -29,7 +29,7 @@ const limitsOf = ({ maxProcesses, timeout = parseDuration(COMMAND_TIMEOUT)! }: C
 export class CommandSource implements Source<CommandServiceDefinition, Leave | Promise<Leave>> {
   private readonly commands: Commands;
   private readonly queue: BudgetQueue;
-  private readonly poller: Poller<CommandServiceDefinition>;
+  readonly poller: Poller<CommandServiceDefinition>;
   private readonly limits: Fetcher['limits'];
   private readonly retained = { bytes: 0 };
 
@@ -81,18 +81,6 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
     Object.assign(this.limits, limitsOf(service));
     this.poller.reconfigured();
     return true;
-  }
-
-  invalidate(service: CommandServiceDefinition, only?: { readonly params: unknown }): void {
-    if (service.every !== undefined) this.poller.invalidate(service, only);
-  }
-
-  restoreResults(): void {
-    this.poller.restorer.restoreWaiting();
-  }
-
-  forgetUnused(): number {
-    return this.poller.forgetUnused();
   }
 
   figures(): Partial<payload.SourceFigures> {

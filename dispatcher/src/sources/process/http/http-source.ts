@@ -20,7 +20,7 @@ const SAVE_EVERY = 600_000;
 
 /** Serves the polls and event streams of one API, within one budget. */
 export class HttpSource implements Source<HttpServiceDefinition> {
-  private readonly poller: Poller<HttpServiceDefinition>;
+  readonly poller: Poller<HttpServiceDefinition>;
   private readonly streams = new Map<string, EventStream>();
   /** The streams whose last subscriber has left, each with the timeout that forgets its saved position. */
   private readonly left = new Map<string, Timeout>();
@@ -58,10 +58,6 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     return service.stream === undefined ? this.poller.join(service, outlet) : this.joinStream(service, outlet);
   }
 
-  invalidate(service: HttpServiceDefinition, only?: { readonly params: unknown }): void {
-    if (service.stream === undefined) this.poller.invalidate(service, only);
-  }
-
   renew(definition: HttpSourceDefinition): boolean {
     const { client, poller } = this;
     const { errors } = client;
@@ -71,10 +67,6 @@ export class HttpSource implements Source<HttpServiceDefinition> {
       poller.refetch((page) => client.errors.mayOverrule(errors, page.status, documentOf(page)));
     poller.reconfigured();
     return true;
-  }
-
-  resumeLogins(): void {
-    this.client.resumeLogins();
   }
 
   get standing(): Standing {
@@ -97,14 +89,6 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     this.client.budget.reset();
     this.client.queue.wake();
     this.poller.reconfigured();
-  }
-
-  restoreResults(): void {
-    this.poller.restorer.restoreWaiting();
-  }
-
-  forgetUnused(): number {
-    return this.poller.forgetUnused();
   }
 
   figures(): Partial<payload.SourceFigures> {

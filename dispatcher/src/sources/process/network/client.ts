@@ -155,6 +155,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.replaceRequester(oauth && this.requesterFor(oauth));
   }
 
+  /** Ends the wait after a refused login. */
   resumeLogins(): void {
     this.oauth?.resume();
   }

@@ -156,7 +156,7 @@ export class Poller<Service extends PolledService> implements Spender {
 
   /** Polls one request or all requests of a service as soon as the budget allows, and again if it is in progress. */
   invalidate(service: Service, only?: { readonly params: unknown }): void {
-    if (service.once) return;
+    if (service.every === undefined) return;
     const id = only && this.table.idOf({ service, params: only.params });
     if (only === undefined || id !== undefined) this.saved.discard([service], id);
     for (const poll of only === undefined ? this.table.all() : this.table.find({ service, params: only.params })) {
@@ -190,6 +190,7 @@ export class Poller<Service extends PolledService> implements Spender {
     for (const poll of this.table.all()) if (poll.failures > 0) this.retryNow(poll);
   }
 
+  /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */
   forgetUnused(): number {
     return this.table.forgetUnused();
   }
@@ -365,7 +366,7 @@ export class Poller<Service extends PolledService> implements Spender {
     const keys = batched && polls.map((poll) => poll.batched!.key);
     const isInvalidated = polls.some((poll) => poll.isInvalidated || poll.isOfEarlierDate);
     const known = (batched === undefined && pages?.filter(isResponse)) || [];
-    // An ETag can miss a change, so an announced one is fetched without it. A new placeholder value can name another resource.
+    // An ETag can miss a change, so an announced one is fetched without it. New error rules must judge whole pages.
     const previous =
       isInvalidated || origin?.scope !== fetcher.scope ? known.map((page) => ({ ...page, etag: undefined })) : known;
     const validUntil = validityOf(target.service, Date.now());

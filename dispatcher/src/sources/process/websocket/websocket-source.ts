@@ -51,7 +51,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
   private readonly retained = { bytes: 0 };
   private readonly inbox: Inbox;
   private readonly hookFailures: HookFailures;
-  private readonly client: Client<WebSocketSourceDefinition>;
+  readonly client: Client<WebSocketSourceDefinition>;
   private readonly dialing: DialSchedule;
 
   constructor(
@@ -98,10 +98,6 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     route.state.add(outlet);
     route.topic.group.triage?.join(route.topic, outlet);
     return () => this.leave(service, route, outlet);
-  }
-
-  resumeLogins(): void {
-    this.client.resumeLogins();
   }
 
   get standing(): Standing {
