@@ -3,11 +3,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
+import { trunkline } from '../support/command.js';
 import { CENTRE, CODE, EDGE } from '../support/topologies.js';
 import { until } from '../support/wait.js';
 import { FEEDS, FeedSystem } from './feed-system.js';
 import { startApi, startSources } from './harness.js';
 import { HOUR, machineOf } from './saving-machine.js';
+import { PATIENCE } from './servers.js';
 import { RecordingSubscription } from './simulated-api.js';
 
 const bodyWith = (...names: string[]) => ({
@@ -163,4 +165,31 @@ test('a reload gives the rows of a source and the answers of "once" the fields o
     await until(() => users.status === 'live' && JSON.stringify(users.get('ada')) === expected, expected);
     assert.equal((await client.request(2)).text(), expected);
   }
+});
+
+test('the plain lines of a command show no undeclared field in their attributes or in a trial', async (t) => {
+  const { contracts, write } = contractFile(t);
+  write({ user: { code: 1, kind: 'value', body: ID } });
+  const servicesOf = (line: unknown) => [
+    {
+      name: 'user',
+      source: { command: [process.execPath, '-p', 'process.env.LINE'], env: { LINE: JSON.stringify(line) } },
+    },
+  ];
+  const file = join(temporaryFolder(t), 'sources.json');
+  for (const [line, exit, printed] of [
+    [ADA, 0, /\{"id":1\}/],
+    [[ADA], 1, /does not fit the contract/],
+  ] as const) {
+    writeFileSync(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], contracts, services: servicesOf(line) }));
+    const trial = trunkline(t, ['sources', '--config', file, '--try', '1']);
+    assert.equal(await trial.exited, exit, trial.out + trial.err);
+    assert.match(trial.out + trial.err, printed);
+    assert.doesNotMatch(trial.out, /secret/);
+  }
+  const { client } = await startSources(t, {}, servicesOf(ADA), { contracts });
+  const received: unknown[] = [];
+  client.subscribe(1, {}, (message) => void received.push([message.text(), Object.keys(message.attrs)]));
+  await until(() => received.length > 0, 'the line', PATIENCE);
+  assert.deepEqual(received, [['{"id":1}', ['id']]]);
 });

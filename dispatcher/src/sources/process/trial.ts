@@ -1,5 +1,6 @@
 import { decodeParams, encodeParams, keyBytes, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import type { EndOptions, RespondOptions, Subscription } from '@trunkline/publisher';
+import { Boundary, orMisfit } from '../../bodies/boundary.js';
 import { ParamsSchema } from '../../params/params-schema.js';
 import { normalizeWithUser } from '../../params/per-user.js';
 import { keyOf } from '../../params/rule.js';
@@ -61,6 +62,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
   const setting = { context, statistics: new SourceStatistics(name, context), permit: UNLIMITED, saved };
   const source = 'source' in service ? openSource(definition.sources[name]!, setting) : openSource(service, setting);
   const isPolled = 'every' in service;
+  const boundary = service.contractBody === undefined ? undefined : new Boundary(service.contractBody);
   let messages = 0;
   let finish = (_problem?: string) => {};
   const finished = new Promise<string | undefined>((resolve) => {
@@ -74,7 +76,13 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
     paramsBytes: encodeParams(params),
     over: false,
     respond(body: string | Uint8Array | undefined, { key, removed }: RespondOptions = {}) {
-      const text = typeof body === 'string' ? body : new TextDecoder().decode(body);
+      // A dispatcher would apply the contract to the plain lines of a command.
+      const line = typeof body === 'object' ? new TextDecoder().decode(body) : undefined;
+      const text = line === undefined ? String(body ?? '') : orMisfit(() => boundary?.text(line) ?? line);
+      if (typeof text !== 'string') {
+        finish(`a value of the source does not fit the contract: ${text.message}`);
+        return true;
+      }
       if (isPolled || messages < trial.count)
         print(removed ? 'tombstone' : 'message', key ? `${key} ${text}`.trimEnd() : text);
       if (++messages >= trial.count || isPolled) later.start(0);

@@ -3,6 +3,7 @@ import { LOAD_WAIT, retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
 import type { BudgetQueue } from '../budget-queue.js';
+import { DeclaredBody } from '../declared-body.js';
 import { parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedOutput, type FeedReader } from '../feed/feed.js';
@@ -159,7 +160,7 @@ export class CommandFeed implements FeedReader {
     const { context, statistics } = this.parts;
     statistics.messages++;
     if (selection === undefined) {
-      const sending = sendLine(outlet.subscription, line, this.wait);
+      const sending = sendLine(outlet.subscription, line, this.wait, DeclaredBody.of(this.service));
       outlet.hasDelivered = true;
       feed.handled();
       return sending && feed.waitFor(sending);

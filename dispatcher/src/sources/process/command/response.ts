@@ -1,5 +1,6 @@
 import { type AttributeValue, readJson, TrunklineError } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
+import type { DeclaredBody } from '../declared-body.js';
 import type { LineWait } from './line-wait.js';
 
 const OPENING_BRACE = 0x7b;
@@ -12,12 +13,15 @@ const MIN_INT = -(2n ** 63n);
  * backpressure.
  * @throws TrunklineError MESSAGE_TOO_LARGE
  */
-function respondLine(subscription: Subscription, line: Uint8Array, wait?: LineWait): boolean {
+function respondLine(subscription: Subscription, line: Uint8Array, wait?: LineWait, body?: DeclaredBody): boolean {
   const fields = objectOf(line);
   if (fields === undefined) return subscription.respond(line);
   if (typeof fields.key === 'string') wait?.add(fields.key);
   try {
-    return subscription.respond(line, { json: true, ...metaOf(fields) });
+    return subscription.respond(line, {
+      json: true,
+      ...metaOf(fields, body === undefined ? fields : declaredIn(line, body)),
+    });
   } catch (error) {
     // The line's JSON fields do not fit the limits for message attributes. Send the line without attributes, since the
     // body still contains all fields.
@@ -36,9 +40,18 @@ function objectOf(line: Uint8Array): Readonly<Record<string, unknown>> | undefin
   }
 }
 
-function metaOf(fields: Readonly<Record<string, unknown>>): Pick<RespondOptions, 'attrs' | 'key' | 'tag'> {
+/** The dispatcher removes undeclared fields from the body, but would pass on their copies in the attributes. */
+function declaredIn(line: Uint8Array, body: DeclaredBody): object {
+  const text = body.apply(Buffer.from(line).toString());
+  return (typeof text === 'string' && objectOf(Buffer.from(text))) || {};
+}
+
+function metaOf(
+  fields: Readonly<Record<string, unknown>>,
+  declared: object,
+): Pick<RespondOptions, 'attrs' | 'key' | 'tag'> {
   const attrs: Record<string, AttributeValue> = Object.create(null);
-  for (const [name, value] of Object.entries(fields)) if (isAttribute(value)) attrs[name] = value;
+  for (const [name, value] of Object.entries(declared)) if (isAttribute(value)) attrs[name] = value;
   const { key, tag } = fields;
   return {
     attrs,
@@ -56,14 +69,24 @@ function isAttribute(value: unknown): value is AttributeValue {
  * Sends one line, waiting while the dispatcher applies backpressure. The command's pipe then fills and blocks the
  * command, so no line is dropped.
  */
-export function sendLine(subscription: Subscription, line: Uint8Array, wait?: LineWait): Promise<void> | undefined {
-  return respondLine(subscription, line, wait) ? undefined : retry(subscription, line, wait);
+export function sendLine(
+  subscription: Subscription,
+  line: Uint8Array,
+  wait?: LineWait,
+  body?: DeclaredBody,
+): Promise<void> | undefined {
+  return respondLine(subscription, line, wait, body) ? undefined : retry(subscription, line, wait, body);
 }
 
 /** Retries sending a line each time backpressure clears, until the line is sent. Rejects if the subscription ends. */
-async function retry(subscription: Subscription, line: Uint8Array, wait?: LineWait): Promise<void> {
+async function retry(
+  subscription: Subscription,
+  line: Uint8Array,
+  wait?: LineWait,
+  body?: DeclaredBody,
+): Promise<void> {
   if (wait !== undefined) wait.isBlocked = true;
   do await subscription.drained();
-  while (!respondLine(subscription, line));
+  while (!respondLine(subscription, line, undefined, body));
   if (wait !== undefined) wait.isBlocked = false;
 }
