@@ -116,6 +116,7 @@ export class Modules {
       this.registry,
       () => this.configuration.sourceServices ?? [],
       () => date(),
+      (code) => this.relays.accountChanged(code),
     );
     this.offers = this.createOffers();
     this.relays = new Relays(core, this.providers, this.registry);

@@ -15,14 +15,17 @@ import { PATIENCE } from './servers.js';
 
 const nats = requires('nats-server');
 
-const configurationOf = (url: string, runner: string, source: object) => ({
+const configurationOf = (url: string, runner: string, source: object, service: object = {}) => ({
   sources: { api: { http: url, budget: '100/1s', headers: { 'x-runner': runner } } },
-  services: [{ code: 2, source: { name: 'api', path: '/', ...source } }],
+  services: [{ code: 2, source: { name: 'api', path: '/', ...source }, ...service }],
 });
 
 /** Starts the nodes a and b, of which a is active. Each has a data directory. */
-async function startCluster(t: TestContext, url: string, source: object) {
-  const more = (node: string) => ({ ...configurationOf(url, node, source), dataDirectory: temporaryFolder(t) });
+async function startCluster(t: TestContext, url: string, source: object, service?: object) {
+  const more = (node: string) => ({
+    ...configurationOf(url, node, source, service),
+    dataDirectory: temporaryFolder(t),
+  });
   const options = { nodes: ['a'], more: more('a') };
   const cluster = await ProcessCluster.start(options as never);
   options.more = more('b');
@@ -102,6 +105,18 @@ test('invalidate reaches the runner of another node, and an external runner', na
   writeFileSync(file, JSON.stringify(configurationOf(api.url, 'external', { every: '1h' })));
   trunkline(t, ['sources', '--config', file, '--dispatcher', cluster.node('a').address]);
   await pollsAgain('external');
+});
+
+test('every node drops its cached answers when a runner with other credentials takes over', nats, async (t) => {
+  const api = await startApi(t, ({ headers }, response) => response.end(`"${headers['x-runner']}"`));
+  await using cluster = await startCluster(t, api.url, { once: true }, { cache: '1h' });
+  const clients = await Promise.all(['a', 'b'].map((node) => connectClient(t, cluster.node(node).address)));
+  const answers = () => Promise.all(clients.map((client) => client.request(2).then((each) => each.json(), String)));
+  await until(async () => (await answers()).join() === 'a,a', 'both nodes have the answer', PATIENCE);
+  const file = join(temporaryFolder(t), 'sources.json');
+  writeFileSync(file, JSON.stringify(configurationOf(api.url, 'external', { once: true }, { cache: '1h' })));
+  trunkline(t, ['sources', '--config', file, '--dispatcher', cluster.node('a').address]);
+  await until(async () => (await answers()).join() === 'external,external', 'both have the new answer', PATIENCE);
 });
 
 test('the successor of a stopped node resumes an event stream at its last event', nats, async (t) => {

@@ -9,8 +9,9 @@ import { EventPosition } from '../../../dispatcher/dist/sources/process/http/eve
 import { MemoryState } from '../../../dispatcher/dist/sources/process/saved-state.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
-import { observe, startApi, startSources } from './harness.js';
+import { connectClient, type Observed, observe, startApi, startSources } from './harness.js';
 import { PATIENCE } from './servers.js';
 
 const accountOf = ({ headers }: IncomingMessage) => JSON.stringify(headers.authorization);
@@ -110,6 +111,77 @@ test('cached answers are dropped when a separate runner restarts with other cred
     runner.child.kill();
     await runner.exited;
   }
+});
+
+/** Starts a dispatcher that relays all codes from another, and connects a client. */
+async function startEdge(t: TestContext, address: string, more: object = {}) {
+  const edge = await InProcessDaemon.start(t, [{ code: '1-9', providers: [{ address, kind: 'dispatcher' }], ...more }]);
+  return connectClient(t, edge.address);
+}
+
+test('an edge drops its cached answers when the source has new credentials', async (t) => {
+  const bank = await startBank(t);
+  const { local, reload } = await startSources(t, { api: sourceOf(bank.url, 'ada') }, [CACHED]);
+  const client = await startEdge(t, local.address, { cache: '1h' });
+  const answer = () => client.request(1).then((message) => message.json(), String);
+  await until(async () => (await answer()) === 'ada', 'the first account', PATIENCE);
+  await reload({ api: sourceOf(bank.url, 'bob') }, [CACHED]);
+  await until(async () => (await answer()) === 'bob', 'the second account', PATIENCE);
+});
+
+test('an edge drops its cached answers when the central dispatcher has restarted', async (t) => {
+  const bank = await startBank(t);
+  const address = `ipc://${join(temporaryFolder(t), 'central')}`;
+  const start = (account: string) =>
+    InProcessDaemon.start(t, [CACHED], { listen: [address], sources: { api: sourceOf(bank.url, account) } });
+  const first = await start('ada');
+  const client = await startEdge(t, address, { cache: '1h' });
+  const answer = () => client.request(1).then((message) => message.json(), String);
+  await until(async () => (await answer()) === 'ada', 'the first account', PATIENCE);
+  await first.daemon.stop();
+  await start('bob');
+  await until(async () => (await answer()) === 'bob', 'the second account', PATIENCE);
+});
+
+test('a runner with other credentials leaves nothing of a ring or a feed of changes, also at an edge', async (t) => {
+  const bank = await startBank(t);
+  const source = { name: 'api', path: '/events', stream: 'sse' };
+  const ring = { code: 1, keep: { ring: 10 } };
+  const changes = { code: 2, keep: 'lastPerKey', loadWait: '0s' };
+  const services = [
+    { ...ring, source },
+    { ...changes, source: { ...source, messages: { key: '' } } },
+  ];
+  const local = await InProcessDaemon.start(t, [ring, changes]);
+  const addresses = [local.address];
+  addresses.push(
+    (await InProcessDaemon.start(t, [{ code: '1-2', providers: [{ address: local.address, kind: 'dispatcher' }] }]))
+      .address,
+  );
+  const subscribe = async () => {
+    const clients = await Promise.all(addresses.map((address) => connectClient(t, address)));
+    return clients.flatMap((client) => [observe(client, 1), observe(client, 2)]);
+  };
+  const have = (streams: Observed[], account: string) =>
+    streams.every(({ texts, state }) => state === 'live' && texts.at(-1)?.includes(account));
+  const file = join(temporaryFolder(t), 'runner.json');
+  const run = (account: string) => {
+    writeFileSync(file, JSON.stringify({ sources: { api: sourceOf(bank.url, account) }, services }));
+    return trunkline(t, ['sources', '--config', file, '--dispatcher', local.address]);
+  };
+  const first = run('ada');
+  await until(() => local.dispatcher.registry.offers.of(2).length > 0, 'the runner serves the codes', PATIENCE);
+  const early = await subscribe();
+  const table = (await connectClient(t, addresses[1]!)).table(2);
+  await until(() => have(early, 'ada') && table.size === 1, 'the first account', PATIENCE);
+  first.child.kill();
+  await first.exited;
+  run('bob');
+  await until(() => have(early, 'bob') && table.has('bob'), 'the second account', PATIENCE);
+  const late = await subscribe();
+  await until(() => have(late, 'bob') && table.status === 'live', 'the retained responses', PATIENCE);
+  assert.doesNotMatch(late.map(({ texts }) => texts).join(), /ada/);
+  assert.deepEqual([...table.keys()], ['bob']);
 });
 
 test('a saved event ID is not used with other credentials', () => {

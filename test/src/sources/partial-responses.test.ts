@@ -44,6 +44,41 @@ test('a 304 does not hide that a full page has got a successor', async () => {
   assert.match(events.at(-1)!, /^stale/);
 });
 
+test('a 304 does not hide a second page, whatever the size of the first', async () => {
+  for (const ids of [[], [1], [1, 2, 3]]) {
+    const api = new SimulatedApi(plenty, TABLE);
+    api.answer = ({ etag, at, query }) => {
+      if (query.has('page')) return { body: rows(9) };
+      return etag ? { status: 304 } : { body: rows(...ids), headers: { etag: 'a', ...(at > 0 && NEXT) } };
+    };
+    const { events } = api.subscribe(1);
+    await api.run(15);
+    assert.equal(events.at(-1), '9=9');
+  }
+});
+
+test('a list without pages is polled with its ETag', async () => {
+  const api = new SimulatedApi(plenty, { ...TABLE, next: 'none' });
+  api.answer = ({ etag }) => (etag ? { status: 304 } : { body: rows(1), headers: { etag: 'a' } });
+  api.subscribe(1);
+  await api.run(25);
+  assert.equal(api.source.client.statistics.notModified, 2);
+});
+
+test('a parameter without a value does not hide the next page', async () => {
+  for (const link of [
+    '</a.css>; rel=preload; crossorigin, </p2>; rel="next"',
+    '</a.css>; crossorigin , </p2?a=b;c,d>; title="a;b,\\"c"; rel=next; nopush',
+    '</p2>; nopush; rel="next"',
+  ]) {
+    const api = new SimulatedApi(plenty, TABLE);
+    api.answer = ({ path }) => (path === '/p2' ? { body: rows(2) } : { body: rows(1), headers: { link } });
+    const { events } = api.subscribe(1);
+    await api.run(5);
+    assert.equal(events.join(), '1=1,2=2,loaded', link);
+  }
+});
+
 test('a malformed Link header does not end a list', async () => {
   const answer = { body: rows(1), headers: { link: '/?page=2; rel="next"' } };
   assert.match(await eventsOf(TABLE, answer), /^stale: api: the Link header is malformed; set "next"/);

@@ -105,9 +105,10 @@ test('a dispatcher limits the total size of results, and drops unused ones first
   assert.deepEqual(records.get('results_34'), { id: 'results_34', version: 5, data: '-' });
 });
 
-test('a result that was saved in format 1 can be read', async (t) => {
+test('a result of release 1 can be read, but is stale because it may be partial', async (t) => {
   const api = machineOf(t)({ saved: fixtureOf('source-state-1-results') });
-  assert.deepEqual([await api.read(), api.requests], [['{"rate":7}'], []]);
+  api.answer = () => ({ status: 500 });
+  assert.deepEqual((await api.read()).sort(), ['stale: api: the source answered 500', '{"rate":7}']);
 });
 
 test('at most 1,024 services of a source save their results, and the log names the others', async () => {
@@ -147,7 +148,8 @@ test('a batch behind a login keeps the results of release 1.3.0, also with later
   const saved = fixtureOf('source-state-1-login');
   for (const later of [{}, { maxSavedAge: '1d' }]) {
     const api = start({ saved, source: loginWith({ refusalWait: '1m' }), service: { ...BATCH, ...later } });
-    assert.deepEqual([await api.read(), api.requests], [['7'], []]);
+    api.answer = () => ({ status: 500 });
+    assert.ok((await api.read()).includes('7'));
   }
 });
 

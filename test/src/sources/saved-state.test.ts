@@ -9,8 +9,11 @@ import { StoredState } from '../../../dispatcher/dist/sources/process/stored-sta
 import { isRecord, type SavedRecord } from '../../../dispatcher/dist/sources/records.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository, trunkline } from '../support/command.js';
-import { definitionOf } from './harness.js';
+import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { until } from '../support/wait.js';
+import { connectClient, definitionOf, observe } from './harness.js';
 import { Rotation, startMockAuthority } from './rotation-scenario.js';
+import { PATIENCE } from './servers.js';
 
 /** Returns the state of a source that has been offered the given records. */
 function stateOf(records: readonly SavedRecord[], { name = 'api', token = 'configured', secret = 'one' } = {}) {
@@ -97,4 +100,17 @@ test('without a data directory, check refuses a refresh token and a trial leaves
   assert.deepEqual([exit, await check.exited, authority.issued.length], [1, 2, 1]);
   assert.match(text, /could use up the refresh token.*set "dataDirectory"/);
   assert.match(check.out + check.err, /refresh_token: the server may replace this token.* add "dataDirectory"/);
+});
+
+test('a separate runner leaves its refresh token alone while no dispatcher can store the next one', async (t) => {
+  const authority = await startMockAuthority(t);
+  const rotation = await Rotation.start(t, authority);
+  const file = join(temporaryFolder(t), 'runner.json');
+  writeFileSync(file, JSON.stringify(rotation.configuration('external')));
+  const local = await InProcessDaemon.start(t, [{ code: 2, keep: 'last' }]);
+  trunkline(t, ['sources', '--config', file, '--dispatcher', local.address]);
+  await until(() => local.dispatcher.registry.offers.of(2).length > 0, 'the runner serves the code', PATIENCE);
+  const { reasons, texts } = observe(await connectClient(t, local.address), 2);
+  await until(() => /"dataDirectory"/.test(reasons.join()) || texts.length > 0, 'the first poll', PATIENCE);
+  assert.deepEqual([texts, authority.issued.length], [[], 1]);
 });

@@ -1,10 +1,10 @@
-import { HEADER_BYTES, keyBytes, type Log, paramsKey, payload, Type } from '@trunkline/proto/internal';
+import { HEADER_BYTES, keyBytes, type Log, NO_LINE, paramsKey, payload, Type } from '@trunkline/proto/internal';
 import { NODE } from '../../access/access.js';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Provider } from '../../providers/provider.js';
 import type { Ending } from '../../providers/upstream.js';
-import { overlaid } from '../../routing/code-ranges.js';
+import { overlaid, rangeAt } from '../../routing/code-ranges.js';
 import { parseProviderName } from '../../routing/relay-name.js';
 import type { ServiceFacts } from '../../streams/inheritance.js';
 import type { Registry } from '../../streams/registry.js';
@@ -104,6 +104,11 @@ export class Relays implements RelayRouting {
 
   received(relay: Relay, { dispatcher, routes, services = [] }: payload.Routes): void {
     if (dispatcher.length !== ID_BYTES) return;
+    // The account of a source may have changed while the link was down.
+    if (!this.known.has(relay.name)) {
+      const isKept = (code: number) => rangeAt(relay.services, code) === undefined;
+      for (const { answers } of this.registry.allServices()) answers?.keepCodes(isKept);
+    }
     relay.services = readFacts(services);
     const found = routes
       .filter(({ from, to, path }) => from <= to && path.length > 0 && path.length % ID_BYTES === 0)
@@ -111,6 +116,24 @@ export class Relays implements RelayRouting {
       .map(({ from, to, path }) => ({ from, to, path: paramsKey(path) }));
     this.known.set(relay.name, { dispatcher: paramsKey(dispatcher), routes: found });
     this.update();
+  }
+
+  /**
+   * Drops the data that a source has sent with its former credentials, here and at the edges (PROTOCOL.md §33.3).
+   * @param from The relay that reports it.
+   */
+  accountChanged(code: number, from?: Relay): void {
+    if (from !== undefined && !this.serves(from, code)) return;
+    this.registry.dropFormerAccount(code);
+    for (const peer of this.downstream.keys()) {
+      const isEdge = peer.principal !== NODE && peer.session.peerHas('detach');
+      if (isEdge && rangeAt(this.factsOf(peer), code)) peer.session.send({ type: Type.DETACH, code, line: NO_LINE });
+    }
+  }
+
+  private serves(relay: Relay, code: number): boolean {
+    const providers = this.registry.service(code)?.definition.providers ?? 'dynamic';
+    return providers !== 'dynamic' && providers.includes(relay.name) && this.refusalOf(relay, code) === undefined;
   }
 
   receivedFromNode(node: Relay, { services = [] }: payload.Routes): void {

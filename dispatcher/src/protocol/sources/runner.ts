@@ -109,7 +109,7 @@ export class Runner {
 
   /** Answers the latest report. A grant is valid from the time of that report, so no delay can prolong it. */
   answer(
-    { maxGrant, ...standing }: { maxGrant: number } & Pick<payload.SourceGrants, 'clustered' | 'alone'>,
+    { maxGrant, ...standing }: { maxGrant: number } & Pick<payload.SourceGrants, 'clustered' | 'alone' | 'forgets'>,
     detailsOf: (candidacy: Candidacy) => Omit<payload.SourceGrant, 'id' | 'granted'>,
   ): void {
     const { session } = this.peer;

@@ -67,6 +67,10 @@ export class SavedRecords implements RecordEvents {
     return this.bucket !== undefined;
   }
 
+  get isInMemory(): boolean {
+    return (this.file ?? this.bucket) === undefined;
+  }
+
   get(id: string): SavedRecord | undefined {
     return this.entries.get(id)?.record;
   }

@@ -7,7 +7,7 @@ import { type Claim, ClaimIndex, elect, OTHER_PROVIDERS, Rank, yielding } from '
 import { Ledger, type Report } from '../../sources/ledger.js';
 import { resultsIdOf } from '../../sources/records.js';
 import type { Registry } from '../../streams/registry.js';
-import { CachedAccounts } from './cached-accounts.js';
+import { Accounts } from './accounts.js';
 import { Pauses } from './pauses.js';
 import { ResultRecords } from './result-records.js';
 import { type Candidacy, Runner } from './runner.js';
@@ -55,7 +55,7 @@ export class SourceRunners implements TimerOwner {
   readonly pauses: Pauses;
   readonly demand: StreamDemand;
   coverage: readonly SourceCoverage[] = [];
-  private readonly accounts: CachedAccounts;
+  private readonly accounts: Accounts;
   private readonly runners = new Map<Peer, Runner>();
   private missingSince = new Map<string, number>();
   private readonly timer = new Timer(this);
@@ -72,9 +72,10 @@ export class SourceRunners implements TimerOwner {
     private readonly registry: Registry,
     private readonly configured: () => readonly ConfiguredSource[],
     private readonly date: () => number,
+    onNewAccount: (code: number) => void,
   ) {
     this.demand = new StreamDemand(core);
-    this.accounts = new CachedAccounts(core, registry);
+    this.accounts = new Accounts(onNewAccount);
     this.records = new SavedRecords(core, (id) => this.recordChanged(id));
     this.results = new ResultRecords(core, (id) => this.recordChanged(id));
     this.pauses = new Pauses(core, this.ledger, this.records, date);
@@ -294,7 +295,8 @@ export class SourceRunners implements TimerOwner {
   private answer(runner: Runner, now: number): void {
     const room = { bytes: runner.peer.session.peerMaxMessage / 4 };
     const { maxGrant = Number.POSITIVE_INFINITY, isAlone: alone = false } = this.cluster ?? {};
-    runner.answer({ maxGrant, alone, clustered: this.records.isShared }, ({ codes, reported, state }) => {
+    const { isShared: clustered, isInMemory: forgets } = this.records;
+    runner.answer({ maxGrant, alone, clustered, forgets }, ({ codes, reported, state }) => {
       const legacy = this.ledger.handoverFor(runner.id, codes, now);
       // Only a provider that may serve a source can read and write records.
       if (codes.length === 0) return { legacy };

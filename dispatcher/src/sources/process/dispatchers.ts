@@ -52,7 +52,7 @@ class Link {
   records = new Map<string, Pick<payload.SavedRecord, 'version' | 'stored'>>();
   /** The records of the sources that it has granted. */
   granted: readonly payload.SavedRecord[] = [];
-  membership: Sharing['membership'] = 'none';
+  membership: Sharing['membership'] = 'forgetful';
 }
 
 /** Reports a runner's sources and their state to its dispatchers, and receives their grants (PROTOCOL.md §30). */
@@ -221,8 +221,9 @@ export class Dispatchers implements Sharing {
     link.records = new Map(records.map(({ id, version, stored }) => [id, { version, stored }]));
     link.granted = answer.grants.flatMap(({ granted, saved = [] }) => (granted ? saved : []));
     if (answer.clustered) link.membership = answer.alone ? 'alone' : 'member';
+    else if (!answer.forgets) link.membership = 'none';
     const all = [...this.links.values()].map(({ membership }) => membership);
-    this.membership = all.find((each) => each === 'member') ?? all.find((each) => each === 'alone') ?? 'none';
+    this.membership = (['member', 'alone', 'none'] as const).find((each) => all.includes(each)) ?? 'forgetful';
     if (this.state === 'running') this.apply(session, link, answer);
     this.news.resolve();
   }

@@ -7,6 +7,8 @@ const NAME = 'rotations';
 const CONSTANT = 'constant';
 
 const CUT_OFF = 'the node cannot reach NATS, and another node may be using the refresh token';
+const UNSTORED =
+  'the server may replace the refresh token, and a restart would lose the new one; add "dataDirectory": "data" to the configuration of the dispatcher';
 const OUTDATED =
   'another runner has used the refresh token, and has not shared its successor; if that runner is gone, run "trunkline resume-source" with the service code';
 
@@ -15,7 +17,8 @@ export class Withheld extends SourceError {}
 
 /** The cluster as a runner sees it through its dispatchers. */
 export interface Sharing {
-  readonly membership: 'none' | 'member' | 'alone';
+  /** `forgetful` if no dispatcher has a cluster or a data directory. */
+  readonly membership: 'none' | 'member' | 'alone' | 'forgetful';
   /** Resolves with whether the sealed version of a record has reached the cluster while its source was granted. */
   share(record: SealedRecord): Promise<boolean>;
   store(records: readonly SealedRecord[]): Promise<void>;
@@ -39,6 +42,7 @@ export class RotationGuard {
     const { sharing } = this;
     const before = rotations();
     const announced = record.get(NAME);
+    if (sharing.membership === 'forgetful') throw new Withheld(UNSTORED);
     if (sharing.membership === 'none' || (announced === CONSTANT && before === 0)) return request();
     if (sharing.membership === 'alone') throw new Withheld(CUT_OFF);
     if (Number(announced) > before && record.current.version > this.resumed) throw new Withheld(OUTDATED);

@@ -14,8 +14,6 @@ import { isPartOfRange, nextLinkOf, nextPosition, type Paging, pagingOf, unreadP
 const ENDLESS_TAIL = 20;
 /** Number of empty pages after which such a list ends from then on. */
 const KNOWN_ENDLESS_TAIL = 3;
-/** Every this many passes, the last page is requested without its ETag even if it does not look full. */
-const UNCONDITIONAL_EVERY = 10;
 
 export interface HttpPage extends Page {
   /** The request that the ETag belongs to, after redirects. */
@@ -23,8 +21,6 @@ export interface HttpPage extends Page {
   readonly next: Address | undefined;
   /** Number of items on the page, unless the service wants only the first page. */
   readonly items: number;
-  /** Number of consecutive responses with the status 304. */
-  readonly confirmations: number;
   /** Whether the page ends its list only because the server never stops announcing another. */
   isCutOff?: boolean;
 }
@@ -83,7 +79,7 @@ export class PageList {
     const hasLinks = typeof this.paging !== 'object' && header('link') !== null;
     const { next, partial } = hasLinks ? this.followLink(old.address, header, old.items) : old;
     const kept = old.partial === 'range' && next === undefined ? 'range' : partial;
-    this.pages.push({ ...old, next, partial: kept, confirmations: old.confirmations + 1 });
+    this.pages.push({ ...old, next, partial: kept });
   }
 
   /** Adds a page that has the same text as in the last pass. */
@@ -134,7 +130,7 @@ export class PageList {
 
   private push({ address, response, isAccepted }: Reply, text: string, items: number, body: unknown): HttpPage {
     const { status, header } = response;
-    const page = { address, text, items, status, isAccepted, etag: etagOf(response), confirmations: 0 };
+    const page = { address, text, items, status, isAccepted, etag: etagOf(response) };
     if (typeof this.paging === 'object')
       this.pages.push({ ...page, next: this.followBody(this.paging, address, body, items) });
     else {
@@ -174,14 +170,9 @@ export class PageList {
     }
   }
 
-  /**
-   * Whether the list may have grown by a page although its last page is unchanged. The server then answers 304, which
-   * need not have a Link header. Page sizes are nearly always multiples of five.
-   */
-  private mayHideNextPage({ next, items, confirmations }: HttpPage): boolean {
-    if (next !== undefined || items === 0 || typeof this.paging === 'object') return false;
-    if (this.pages.length > 0) return items >= this.pages[0]!.items;
-    return items % 5 === 0 || confirmations >= UNCONDITIONAL_EVERY;
+  /** Whether only the lack of a Link header ends a list at this page. A 304 need not have one, so it cannot confirm that. */
+  private mayHideNextPage({ next, items }: HttpPage): boolean {
+    return next === undefined && (this.paging === 'link' || (this.paging === 'none' && items > 0));
   }
 
   /** Whether the Link header announces another page after every empty one, as it does in APIs that list events. */

@@ -25,16 +25,16 @@ export const pagingOf = ({ next, each }: HttpServiceDefinition) => next ?? (each
 export const firstCursor = ({ next }: HttpServiceDefinition): number | undefined =>
   typeof next === 'object' ? (next.offset ?? next.page) : undefined;
 
+/** A URI, a quoted string, or a parameter without a value, which `http-link-header` would join with the next link. */
+const BARE_PARAMETER = /<[^>]*>|"(?:\\.|[^"\\])*"|(;\s*[^\s;,="<]+)(?=\s*(?:[;,]|$))/g;
+
 /** Returns the target of `rel="next"` in a Link header (RFC 8288), or null if the header is malformed. */
 export function nextLinkOf(field: string | null): string | undefined | null {
   if (field === null) return undefined;
   try {
+    const links = Link.parse(inUtf8(field).replace(BARE_PARAMETER, (part, bare) => (bare ? `${bare}=""` : part)));
     // Sentry announces a next page even at the end, and marks it as empty.
-    return (
-      Link.parse(inUtf8(field))
-        .rel('next')
-        .find(({ results }) => results !== 'false')?.uri || undefined
-    );
+    return links.rel('next').find(({ results }) => results !== 'false')?.uri || undefined;
   } catch {
     return null;
   }

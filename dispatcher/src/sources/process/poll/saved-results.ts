@@ -29,8 +29,7 @@ interface SavedResult {
   /** Null if the request names no date, and missing in the results of release 1. */
   readonly validUntil?: number | null;
   readonly minInterval: number;
-  /** Release 1 has saved the first page of a long list with `standsAlone`. */
-  readonly pages: readonly (Page & { readonly standsAlone?: boolean })[];
+  readonly pages: readonly Page[];
   /** Whether a later response has not fitted the service, so that this result is stale at any age. */
   readonly isSuperseded?: boolean;
 }
@@ -74,7 +73,9 @@ export class SavedResults {
     if (!record.has(poll.id)) return reject('info', 'a request has no saved result, so it is polled');
     const saved = this.open(poll, service);
     if (saved === undefined) return reject('warn', UNREADABLE);
-    const { date, pages, minInterval, isSuperseded = pages[0]?.standsAlone === true } = saved;
+    // Release 1 has saved partial HTTP responses like whole ones.
+    const mayBePartial = saved.validUntil === undefined && service.kind === 'http';
+    const { date, pages, minInterval, isSuperseded = mayBePartial } = saved;
     const validUntil = saved.validUntil ?? validityOf(service, date);
     const origin = { date, validUntil, scope: this.fetcher.scope, isRestored: true };
     if (date > Date.now() + MAX_CLOCK_SKEW)
