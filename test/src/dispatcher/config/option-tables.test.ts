@@ -21,7 +21,7 @@ test('the option tables in the manual are current (regenerate them with npm run 
   const pages = filesUnder('docs', '.md').filter((path) => read(path).includes('<!-- options:'));
   assert.ok(pages.includes('docs/configuration.md'));
   for (const page of pages) assert.equal(withTables(basename(page), read(page)), read(page), page);
-  assert.match(withTables('x.md', '<!-- options: queue -->\n'), /^\| `ackTimeout` \| `"30s"` \| Time that/m);
+  assert.match(withTables('x.md', '<!-- options: queue -->\n'), /^\| `ackTimeout` \| `"30m"` \| Time that/m);
 });
 
 test('an editor shows the description of every key of a configuration object', requires('typescript-5'), () => {
@@ -46,7 +46,7 @@ test('an editor shows the description of every key of a configuration object', r
     }
   };
   visit(input, '$');
-  assert.match(comments.get('$.services.ackTimeout')!, /^Time that a handler has .* Default: `"30s"`\.$/);
+  assert.match(comments.get('$.services.ackTimeout')!, /^Time that a handler has .* Default: `"30m"`\.$/);
   assert.ok(comments.size > 150, `${comments.size}`);
   assert.deepEqual(
     [...comments].filter(([, comment]) => comment === '').map(([path]) => path),
