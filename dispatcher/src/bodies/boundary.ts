@@ -1,7 +1,7 @@
 // The body of a contract as a boundary: no field that it does not declare passes (docs/contracts.md).
 import { bodyIdOf, bodyStart, Flag, OFFSET, TrunklineError, writeU32 } from '@trunkline/proto/internal';
 import { compileSchema } from '../params/compile.js';
-import { pathText, Removal } from './removal.js';
+import { type Expectation, pathText, Removal } from './removal.js';
 import { type Shape, Shapes } from './shape.js';
 
 /** The JSON Schema of a service's responses, or false for a call or command that answers without a body. */
@@ -17,7 +17,7 @@ export class Boundary {
   /** Undefined if the service has no body. */
   readonly shape: Shape | undefined = undefined;
   /** Whether the body holds no fields and may be a string, which can also be sent as plain text. */
-  private readonly allowsText: boolean;
+  readonly allowsText: boolean;
 
   /** @param onRemoved Called once, with the path of the first field that is removed. */
   constructor(
@@ -37,9 +37,9 @@ export class Boundary {
    * Returns a body without its undeclared fields. Only the places of objects and arrays are checked.
    * @throws TrunklineError BODY_INVALID if the body could still hold undeclared fields.
    */
-  text(body: string): string {
+  text(body: string, expected: Expectation = 'any'): string {
     const { shape } = this;
-    if (body === '' || shape?.isOpen) return body;
+    if (shape?.isOpen || (body === '' && (expected === 'any' || shape === undefined))) return body;
     if (shape === undefined) {
       this.removed([]);
       return '';
@@ -51,10 +51,12 @@ export class Boundary {
       if (this.allowsText) return body;
       throw new TrunklineError('BODY_INVALID', 'the body is not JSON');
     }
-    const removal = new Removal(body);
-    const declared = removal.apply(shape, value);
-    if (removal.firstRemoved !== undefined) this.removed(removal.firstRemoved);
-    return declared;
+    const removal = new Removal(body, expected);
+    try {
+      return removal.apply(shape, value);
+    } finally {
+      if (removal.firstRemoved !== undefined) this.removed(removal.firstRemoved);
+    }
   }
 
   /**

@@ -20,6 +20,14 @@ const stepText = (step: Step): string =>
 
 export const pathText = (path: readonly Step[]): string => shortened(`body${path.map(stepText).join('')}`);
 
+/**
+ * What an object must still have after the removal.
+ * - `any`: one field, if it requires some. A program can be deployed after the dispatcher, and lack a new one.
+ * - `required`: every required field.
+ * - `content`: also one field of a whole body that had some, because nothing else shows that it is the data.
+ */
+export type Expectation = 'any' | 'required' | 'content';
+
 /** One pass over a text that `JSON.parse` has accepted. A repeated name is treated at each of its occurrences. */
 export class Removal {
   /** The path of the first field that was removed. */
@@ -30,7 +38,10 @@ export class Removal {
   private kept = '';
   private copied = 0;
 
-  constructor(private readonly text: string) {}
+  constructor(
+    private readonly text: string,
+    private readonly expected: Expectation,
+  ) {}
 
   /**
    * Returns the text without the fields that the shape does not declare.
@@ -101,10 +112,21 @@ export class Removal {
       end = this.visit(shape, isNested ? (value as Record<Step, unknown>)[step] : undefined, at);
       path.pop();
     }
-    // An error object or an envelope must not pass for an empty result.
-    if (isObject && count > 0 && remaining === 0 && branch.required.length > 0)
-      throw this.error(`has none of its declared fields, such as ${JSON.stringify(branch.required[0])}`);
+    if (isObject) this.checkRest(branch, value, count > 0 && remaining === 0);
     return at + 1;
+  }
+
+  /** An error object or an envelope must not pass for a result. */
+  private checkRest({ required, names }: Branch, value: unknown, isEmptied: boolean): void {
+    const { expected, path } = this;
+    if (isEmptied && required.length > 0)
+      throw this.error(`has none of its declared fields, such as ${JSON.stringify(required[0])}`);
+    if (expected === 'any') return;
+    const missing = required.find((name) => isContainer(value) && !Object.hasOwn(value, name));
+    if (missing !== undefined)
+      throw this.error(`lacks ${JSON.stringify(missing)}; if the source may omit it, make it optional`);
+    if (isEmptied && expected === 'content' && path.length === 0 && names.size > 0)
+      throw this.error('has only undeclared fields; if it is no error, declare one of them');
   }
 
   private cut(start: number, end: number): number {

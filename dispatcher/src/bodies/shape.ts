@@ -114,7 +114,7 @@ export class Branch {
   readonly positions: number;
   /** Whether a field outside `properties` is declared depends on its name. */
   private readonly hasPatterns: boolean;
-  private readonly names: ReadonlySet<string>;
+  readonly names: ReadonlySet<string>;
   /** The shapes that have been looked up. Every other field and item shares the key `undefined`. */
   private readonly known = new Map<string | number | undefined, Shape | undefined>();
 

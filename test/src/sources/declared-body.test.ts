@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { TEXT } from '../../../dispatcher/dist/sources/process/outlet.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { CENTRE, CODE, EDGE } from '../support/topologies.js';
@@ -10,7 +11,7 @@ import { FEEDS, FeedSystem } from './feed-system.js';
 import { startApi, startSources } from './harness.js';
 import { HOUR, machineOf } from './saving-machine.js';
 import { PATIENCE } from './servers.js';
-import { RecordingSubscription } from './simulated-api.js';
+import { RecordingSubscription, SimulatedApi } from './simulated-api.js';
 
 const bodyWith = (...names: string[]) => ({
   type: 'object',
@@ -124,6 +125,83 @@ for (const [name, source] of Object.entries(FEEDS)) {
     assert.deepEqual(texts, ['{"id":1}', '{"id":1}']);
   });
 }
+
+test('a plain line that does not fit is a gap, and its command keeps running', async (t) => {
+  const { contracts, write } = contractFile(t);
+  write({ news: { code: CODE, kind: 'events', body: ID } });
+  const feed = await FeedSystem.start({ code: undefined, name: 'news', source: FEEDS['a command'] }, {}, { contracts });
+  const seen: string[] = [];
+  const subscription = feed.client().subscribe(CODE, {}, (message) => {
+    seen.push(`${message.text()} ${Object.keys(message.attrs)}`);
+  });
+  subscription.on('gap', () => void seen.push('gap'));
+  await feed.advance(5000);
+  for (const line of ['{"id":1,"token":"secret"}', 'Warning', '', '{"id":2}']) await feed.send(line);
+  await feed.advance(30_000);
+  assert.deepEqual([seen, feed.starts, subscription.state], [['{"id":1} id', 'gap', '{"id":2} id'], 1, 'live']);
+});
+
+test('a call runs its command once, whatever the command prints', async (t) => {
+  const { contracts, write } = contractFile(t);
+  const call = { kind: 'call', deadline: '20s', body: ID };
+  write({ good: { code: 1, ...call }, bad: { code: 2, ...call } });
+  const runs = join(temporaryFolder(t), 'runs');
+  const printing = (name: string, text: string) => {
+    const script = 'fs.appendFileSync(process.argv[1], "x"); console.log(atob(process.argv[2]))';
+    return { name, source: { command: [process.execPath, '-e', script, runs, btoa(text)] } };
+  };
+  const services = [printing('good', 'starting\n{"id":1}'), printing('bad', '{"id":1}\nfailed')];
+  const { client } = await startSources(t, {}, services, { contracts });
+  assert.equal((await client.request(1)).text(), '{"id":1}');
+  await assert.rejects(client.request(2), { code: 'REFUSED', retryable: false });
+  assert.equal(readFileSync(runs, 'utf8'), 'xx');
+});
+
+for (const [name, contractBody, error, reason] of [
+  ['lacks a required field', NAMED, { id: 1, error: 'down' }, /^stale: .* body lacks "name"/],
+  ['has only undeclared fields', { ...NAMED, required: [] }, { error: 'down' }, /^stale: .* only undeclared/],
+] as const) {
+  test(`a value that ${name} does not replace the last one, and is logged`, async () => {
+    const api = new SimulatedApi({ budget: '100/1s' }, { every: '1s', contractBody });
+    api.answer = () => ({ body: JSON.stringify(ADA) });
+    const { events } = api.subscribe(1);
+    await api.run(0.5);
+    api.answer = () => ({ body: JSON.stringify(error) });
+    await api.run(5);
+    assert.equal(events[0], '{"id":1,"name":"Ada"}');
+    assert.match(events.slice(1).join(), reason);
+    assert.match(JSON.stringify(api.warnings), /body\.login is removed.*does not fit the contract/);
+  });
+}
+
+test('a row needs none of its optional fields, and plain text becomes a JSON string', () => {
+  const subscription = new RecordingSubscription();
+  subscription.outlet({ contractBody: { ...NAMED, required: [] } }).event('a', '{"login":"a"}');
+  subscription.outlet({ contractBody: { type: 'string' } }).event('', `${TEXT}up 3 days`);
+  assert.deepEqual(subscription.events, ['a={}', '"up 3 days"']);
+});
+
+test('a runner with another body sends no POST, and one that it has sent is not retryable', async (t) => {
+  const { contracts, write } = contractFile(t);
+  const declare = (body: object) => write({ pay: { code: CODE, kind: 'call', deadline: '20s', body } });
+  declare(ID);
+  const service = { code: undefined, name: 'pay', source: { ...FEEDS['an event stream'], post: {}, once: true } };
+  const feed = await FeedSystem.start(service, {}, { contracts });
+  const call = () =>
+    feed
+      .client()
+      .request(CODE)
+      .catch((error) => error);
+  const sent = call();
+  await feed.advance(1000);
+  declare(NAMED);
+  const sources = { api: { http: 'http://127.0.0.1:1', budget: '100/1s' } };
+  await feed.system.reload(CENTRE, [{ ...service, providers: 'dynamic' }], { contracts, sources });
+  await feed.send(JSON.stringify(ADA));
+  const unsent = call();
+  await feed.advance(60_000);
+  assert.deepEqual([(await sent).retryable, (await unsent).retryable, feed.starts], [false, true, 1]);
+});
 
 test('a stream is stale while a separate runner has another body', async (t) => {
   const { contracts, write } = contractFile(t);

@@ -23,8 +23,8 @@ export class RecordingSubscription {
 
   constructor(readonly params: unknown = undefined) {}
 
-  outlet(service: object = {}): Outlet {
-    return new Outlet(this as unknown as Subscription, service as HttpServiceDefinition);
+  outlet(service: object = {}, statistics?: SourceStatistics): Outlet {
+    return new Outlet(this as unknown as Subscription, service as HttpServiceDefinition, statistics);
   }
 
   respond(body: string | undefined, { key, removed }: RespondOptions): boolean {
@@ -82,6 +82,7 @@ export class SimulatedApi {
   readonly warnings: object[] = [];
   answer: (request: SimulatedRequest) => SimulatedAnswer = () => ({ body: '1' });
   readonly source: HttpSource;
+  private readonly statistics: SourceStatistics;
   readonly results = new Map<number, ResultRecord>();
   private readonly clock = { now: () => this.now };
   private readonly timers = new Timers(this.clock);
@@ -125,9 +126,10 @@ export class SimulatedApi {
         chunks: chunks(answer.body),
       };
     };
+    this.statistics = new SourceStatistics('api', context);
     const client = new Client(definition, {
       context: { ...context, io: { transport } as SourceIo },
-      statistics: new SourceStatistics('api', context),
+      statistics: this.statistics,
       budget: new Budget(this.clock, definition.budget),
     });
     this.source = new HttpSource(client, this.results);
@@ -136,7 +138,7 @@ export class SimulatedApi {
   subscribe(id: number, service = 0): RecordingSubscription {
     const subscription = new RecordingSubscription({ id });
     const definition = this.services[service]!;
-    subscription.leave = this.source.join(definition, subscription.outlet(definition));
+    subscription.leave = this.source.join(definition, subscription.outlet(definition, this.statistics));
     return subscription;
   }
 

@@ -35,9 +35,9 @@ export const isUnrepeatable = (service: SourceServiceDefinition, outlet: Outlet)
 
 export const INTERRUPTED = 'a reload has changed the source of the request';
 
-/** Returns the ID of the body to which a service's outlets keep, or 0. The plain lines of a command bypass them. */
+/** Returns the ID of the body to which a service's outlets keep, or 0. */
 export const bodyIdFor = (service: SourceServiceDefinition): number =>
-  service.contractBody === undefined || !sendsValues(service) ? 0 : bodyIdOf(service.contractBody);
+  service.contractBody === undefined ? 0 : bodyIdOf(service.contractBody);
 
 /** Attaches a stream to its new source. Returns undefined if that has ended the stream. */
 export function rejoin(source: SharedSource, service: SourceServiceDefinition, outlet: Outlet): Leave | undefined {

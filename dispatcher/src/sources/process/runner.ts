@@ -343,7 +343,7 @@ export class SourceRunner implements Reporter {
 
   private open({ definition, running, outlets }: Served, subscription: Subscription): Leave | Promise<Leave> {
     checkPerUser(definition, subscription);
-    const outlet = new Outlet(subscription, definition);
+    const outlet = new Outlet(subscription, definition, running.statistics);
     this.outlets.set(subscription, outlet);
     const attached = (leave: Leave): Leave => {
       outlets.set(outlet, leave);

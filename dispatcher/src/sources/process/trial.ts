@@ -102,7 +102,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
   limit.start(trial.timeoutMs);
   signal.addEventListener('abort', () => finish());
   try {
-    const outlet = new Outlet(subscription as unknown as Subscription, service);
+    const outlet = new Outlet(subscription as unknown as Subscription, service, setting.statistics);
     const leave = await source.join(service, outlet);
     const problem = await finished;
     subscription.over = true;

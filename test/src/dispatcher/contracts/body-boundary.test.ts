@@ -158,6 +158,17 @@ test('a plain handler does not inherit the statement of a contract handler', asy
   assert.deepEqual([(await done(client.request(13))).text(), texts], ['{"id":1}', ['{"id":1}']]);
 });
 
+test('an event that does not fit is a gap, and its handler keeps running', async (t) => {
+  const { provider, client, advance } = await relayed(t, Id);
+  provider.provide(12, (stream) => {
+    for (const body of [ADA, 'Warning', { id: 2 }]) stream.respond(body);
+  });
+  const seen: string[] = [];
+  client.subscribe(12, {}, (message) => void seen.push(message.text())).on('gap', () => void seen.push('gap'));
+  for (let round = 0; round < 5; round++) await advance();
+  assert.deepEqual(seen, ['{"id":1}', 'gap', '{"id":2}']);
+});
+
 test('a response that does not fit fails like an exception of its handler', async (t) => {
   const { provider, client, advance, done } = await relayed(t, Id, CENTRE);
   let second: unknown = [ADA];

@@ -3,7 +3,6 @@ import { LOAD_WAIT, retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
 import type { BudgetQueue } from '../budget-queue.js';
-import { DeclaredBody } from '../declared-body.js';
 import { parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedOutput, type FeedReader } from '../feed/feed.js';
@@ -11,7 +10,7 @@ import { isKeepalive } from '../feed/housekeeping.js';
 import type { FeedParts } from '../feed/topic-state.js';
 import { Topics } from '../feed/topics.js';
 import type { Exited } from '../io.js';
-import { maxKeysOf, type Outlet } from '../outlet.js';
+import { maxKeysOf, type Outlet, TEXT } from '../outlet.js';
 import { compileMatch } from '../pointer.js';
 import { type Misfit, Selector, traceItems, unreadable } from '../selector.js';
 import { SourceError, Timeout } from '../source.js';
@@ -160,8 +159,10 @@ export class CommandFeed implements FeedReader {
     const { context, statistics } = this.parts;
     statistics.messages++;
     if (selection === undefined) {
-      const sending = sendLine(outlet.subscription, line, this.wait, DeclaredBody.of(this.service));
-      outlet.hasDelivered = true;
+      const body = this.service.contractBody === undefined ? line : this.admit(line);
+      if (body === undefined) return feed.handled();
+      const sending = sendLine(outlet.subscription, line, this.wait, body);
+      outlet.lineSent();
       feed.handled();
       return sending && feed.waitFor(sending);
     }
@@ -179,6 +180,15 @@ export class CommandFeed implements FeedReader {
       topics.received(document, items, selector);
     }
     return feed.handled();
+  }
+
+  /** Returns what the contract leaves of a plain line, or undefined if the line is skipped. */
+  private admit(line: Uint8Array): Uint8Array | undefined {
+    if (line.every((byte) => byte <= 0x20)) return undefined;
+    const value = parseDocument(line)?.text ?? TEXT + Buffer.from(line).toString();
+    const body = this.outlet.admitMessage('', value);
+    if (body === undefined) return undefined;
+    return body === value ? line : Buffer.from(body[0] === TEXT ? '' : body);
   }
 
   /** Ends the stream with the exit code, unless the command has failed and is meant to keep running. */
