@@ -111,6 +111,7 @@ export class Feed {
     if (!isResumed) output.restart();
     // The gap goes first, so that a value from before the outage is never live.
     if (hasMissed && !isResumed) output.gap();
+    else if (!isResumed) for (const outlet of output.outlets) outlet.isTakenForNew = true;
     output.setProblem(undefined);
   }
 
