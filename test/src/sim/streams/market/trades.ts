@@ -157,6 +157,9 @@ export class Trades {
     // "waits up to `lease` for the provider to confirm the cancellation" (cluster-reference.md).
     if (crashing.length === providers.length && scenario.topology.includes('cluster') && !scenario.hasStaticProviders)
       this.model.disturbedUntil = world.now + LONGEST_RESTART + LEASE;
+    // A merged stream lacks a static provider until it is dialed again, and the end of that outage is a gap.
+    else if (crashing.length > 0 && scenario.sendHandler === 'all' && scenario.hasStaticProviders)
+      this.model.disturbedUntil = world.now + LONGEST_RESTART + RESUME_WITHIN;
     await this.trade(8);
   }
 
