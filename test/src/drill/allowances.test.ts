@@ -140,3 +140,17 @@ test('a runner that is cut off spends at most one more budget', () => {
   assert.equal(spent(105, 21), 1);
   assert.equal(spent(150, 20), 1);
 });
+
+test('only an upgrade repeats the poll of a saved result, and only once', () => {
+  const polled = (name: string, seconds: number[], workload = 'sources/daily') =>
+    broken('single', workload, [
+      ...event(name, 'dispatcher'),
+      ...[1, ...seconds].map((second): Step => [second, 'spent', { amount: 1, limit: 1, periodMs: 86_400_000 }]),
+    ]);
+  assert.equal(polled('upgrade', [111]), 0);
+  assert.equal(polled('upgrade', [111, 112]), 1);
+  assert.equal(polled('upgrade', [99]), 1);
+  assert.equal(polled('upgrade', [130]), 1);
+  assert.equal(polled('upgrade', [111], 'sources/poll'), 1);
+  assert.equal(polled('restart dispatcher', [111]), 1);
+});

@@ -111,6 +111,17 @@ const COSTS: readonly Allowance[] = [
     page: 'running-sources.md',
     sentence: 'A node that is cut off from NATS keeps its runner active',
   },
+  {
+    kind: 'overspent',
+    workload: /^sources\/daily$/,
+    during: /: upgrade$/,
+    when: wholeEvent,
+    // A stream is polled once its reader has reconnected.
+    lagMs: RECONNECT_MS,
+    maxFactor: 2,
+    page: 'upgrading.md',
+    sentence: 'an HTTP source polls each [saved result](running-sources.md#saved-results) once more',
+  },
 ];
 
 /** A call runs again at its resend, which follows the reconnect. */
