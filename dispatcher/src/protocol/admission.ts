@@ -165,7 +165,11 @@ export class ClientAdmission implements Admission {
 
   laneOptions(peer: Peer, service: Service, fields: payload.KeyedRequest, code: number): LaneOptions {
     const { role } = peer.principal;
-    const { returnHandlers, latestRate } = service.definition;
+    const { returnHandlers, latestRate, answersWithItems } = service.definition;
+    if (answersWithItems && fields.call) {
+      const advice = 'subscribe to it, or remove "key" from its source for an array of all items';
+      throw new TrunklineError('REFUSED', `a call would get only the last item of service ${code}; ${advice}`);
+    }
     const requested = fields.returnHandler === '' ? returnHandlers[0]! : fields.returnHandler;
     if (!returnHandlers.includes(requested)) {
       throw new TrunklineError('RETURN_HANDLER_NOT_ALLOWED', `return must be one of ${returnHandlers.join(', ')}`);

@@ -1,6 +1,7 @@
 // Responses that state that they are partial, unfinished or of another type.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { startApi, startSources } from './harness.js';
 import { HOUR, machineOf } from './saving-machine.js';
 import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
 
@@ -24,6 +25,18 @@ test('a value whose response links a next page is stale until the link is gone',
   assert.match(await eventsOf(VALUE, whole, part, whole), /^\[1\],stale: .*"each".*"next" to "none".*,live$/);
   assert.match(await eventsOf({ once: true }, part), /^end: api: the response is one page of a list/);
   assert.equal(await eventsOf({ ...VALUE, next: 'none' }, part), '[1]');
+});
+
+test('a request with "once" and "each" answers with the items of all pages', async () => {
+  const pages = [{ body: rows(1, 2), headers: NEXT }, { body: rows(3) }];
+  assert.equal(await eventsOf({ once: true, each: '/*', body: '/id' }, ...pages), '[1,2,3],end: completed');
+});
+
+test('a call is refused if it would get only the last item', async (t) => {
+  const { url } = await startApi(t, (_, response) => response.end(rows(1, 2)));
+  const services = [{ code: 1, source: { name: 'api', path: '/', once: true, each: '/*', key: '/id' } }];
+  const { client } = await startSources(t, { api: { http: url, ...plenty } }, services);
+  await assert.rejects(client.request(1), { code: 'REFUSED', message: /remove "key"/ });
 });
 
 test('services with and without "next": "none" share a request, and judge it separately', async () => {

@@ -25,6 +25,17 @@ async function read(service: object, bodies: (string | SimulatedAnswer)[], budge
   return { api, events, gaps: events.filter((event) => event === 'gap').length };
 }
 
+test('a response that ends inside an event is a failure', () => {
+  const end = (tail: string) => {
+    const parser = eventParser(1000, () => {});
+    return [...parser.push(Buffer.from(`data: 1\n\n${tail}`)), ...parser.end()].map(({ data }) => String(data));
+  };
+  for (const tail of ['da', 'data: {"a', 'data: 2\n', 'data: 2\r', 'event: result\n'])
+    assert.throws(() => end(tail), /ended inside an event/, tail);
+  for (const tail of ['', '\n', ' ', ': bye', 'retry: 5\n']) assert.deepEqual(end(tail), ['1']);
+  assert.deepEqual(end('data: 2\r\r'), ['1', '2']);
+});
+
 test('a reconnection sends the event ID, and is a gap unless the server is declared to resume', async () => {
   for (const [service, count] of [
     [{}, 1],

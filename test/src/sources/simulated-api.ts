@@ -51,7 +51,16 @@ export class RecordingSubscription {
   live = () => this.events.push('live');
   gap = () => this.events.push('gap');
   loaded = () => this.events.push('loaded');
-  reportLoading(_isLoading: boolean): void {}
+  reportLoading(_isLoading: boolean, _isAssumed?: boolean): void {}
+
+  /** Records `loaded` when a polled table becomes complete. For a list with pages, the marker follows a pass later. */
+  recordAssumedState(): void {
+    this.reportLoading = (_isLoading, isAssumed) => {
+      if (!isAssumed) return;
+      this.loaded();
+      this.loaded = () => 0;
+    };
+  }
 
   end({ message } = { message: 'completed' }): void {
     this.events.push(`end: ${message}`);
@@ -138,6 +147,7 @@ export class SimulatedApi {
   subscribe(id: number, service = 0): RecordingSubscription {
     const subscription = new RecordingSubscription({ id });
     const definition = this.services[service]!;
+    if (definition.every !== undefined) subscription.recordAssumedState();
     subscription.leave = this.source.join(definition, subscription.outlet(definition, this.statistics));
     return subscription;
   }

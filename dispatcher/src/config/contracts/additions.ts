@@ -49,4 +49,6 @@ function checkSource(document: JsonDocument, at: Path, kind: Kind, source: Dicti
     document.report(at, 'the contract defines a single value; remove "key" from its source, or define a table');
   else if (kind === 'call' && source.every !== undefined)
     document.report([...at, 'every'], 'the contract defines a call, which must end; use "once" instead', 'key');
+  else if (kind === 'call' && source.key !== undefined && source.once === true)
+    document.report([...at, 'key'], 'a call answers with only the last item; remove "key" for an array of all', 'key');
 }

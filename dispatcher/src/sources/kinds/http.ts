@@ -123,7 +123,8 @@ function checkMode(problems: Problems, at: Path, given: Dictionary, source: Dict
   }
   if (every === undefined && once !== true) report('the required key "every" is missing');
   else if (every !== undefined && once === true) report('cannot be combined with "once"', 'every');
-  if (batch === undefined && (each === undefined) !== (key === undefined)) report('set "each" and "key" together');
+  if (batch === undefined && (each === undefined ? key !== undefined : key === undefined && once !== true))
+    report('set "each" and "key" together');
   if (given.saveResults === true && once === true) report('cannot be combined with "once"', 'saveResults');
   if ('maxSavedAge' in given && (once === true || (given.saveResults ?? source.saveResults) !== true))
     report('requires "saveResults"', 'maxSavedAge');

@@ -4,7 +4,8 @@ import type { Subscription } from '@trunkline/publisher';
  * What shows that a state is complete.
  * - `result`: the source has returned all of it.
  * - `pause`: a feed has sent keys, and then no new ones.
- * - `silence`: a feed has sent nothing, which must not remove the keys that subscribers have from before a restart.
+ * - `silence`: a feed has sent nothing, or a list with pages has had one pass. Neither may remove the keys that
+ *   subscribers have from before a restart.
  */
 export type Basis = 'result' | 'pause' | 'silence';
 

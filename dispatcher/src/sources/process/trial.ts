@@ -89,7 +89,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
       return true;
     },
     loaded: () => isPolled && later.start(0),
-    reportLoading() {},
+    reportLoading: (isLoading: boolean) => !isLoading && isPolled && later.start(0),
     stale: (reason: string) => finish(reason),
     live() {},
     gap: () => print('gap', 'subscribers would be told that messages are missing'),

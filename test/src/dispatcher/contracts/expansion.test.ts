@@ -96,6 +96,7 @@ test('an entry cannot change a definition', () => {
     ['stock', { source: polled }, /defines a table, so its source needs "key"/],
     ['price', { source: { ...polled, each: '/*', key: '/id' } }, /defines a single value; remove "key"/],
     ['quote', { source: polled }, /defines a call, which must end; use "once"/],
+    ['quote', { source: { name: 'api', path: '/', once: true, each: '/*', key: '/id' } }, /remove "key" for an array/],
     ['place', { source: polled }, /a source repeats its requests/],
     ['notices', { source: polled }, /a pushed service has no provider/],
   ];

@@ -13,7 +13,10 @@ export interface StreamMessage {
 export interface MessageParser {
   /** @throws SourceError if a message is too long. */
   push(chunk: Uint8Array): StreamMessage[];
-  /** Returns the message that the end of the response completes. */
+  /**
+   * Returns the message that the end of the response completes.
+   * @throws SourceError if the response ends inside an event.
+   */
   end(): StreamMessage[];
 }
 
@@ -22,20 +25,34 @@ const tooLong = (maxBytes: number) => new SourceError(`a message exceeds ${maxBy
 export function eventParser(maxBytes: number, onRetry: (ms: number) => void): MessageParser {
   const events: StreamMessage[] = [];
   const decoder = new TextDecoder();
+  let hasUnknownField = false;
+  let endsWithCr = false;
   const parser = createParser({
     maxBufferSize: maxBytes,
     onEvent: ({ data, event, id }) => events.push({ data: Buffer.from(data), event, id }),
     onRetry,
-    onError({ type }) {
+    onError({ type, field }) {
+      hasUnknownField ||= type === 'unknown-field' && field!.trim() !== 'data';
       if (type === 'max-buffer-size-exceeded') throw tooLong(maxBytes);
     },
   });
   return {
     push(chunk) {
       parser.feed(decoder.decode(chunk, { stream: true }));
+      if (chunk.length > 0) endsWithCr = chunk.at(-1) === 0x0d;
       return events.splice(0);
     },
-    end: () => [],
+    end() {
+      // The parser holds back a last CR, because a line feed may follow.
+      if (endsWithCr) parser.feed('\n');
+      const complete = events.splice(0);
+      // An empty event takes up whatever the parser still holds.
+      hasUnknownField = false;
+      parser.feed('data:\n\n');
+      if (hasUnknownField || events.some(({ data, event }) => data.length > 0 || event !== undefined))
+        throw new SourceError('the response ended inside an event');
+      return complete;
+    },
   };
 }
 

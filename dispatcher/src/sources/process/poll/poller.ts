@@ -143,6 +143,10 @@ export class Poller<Service extends PolledService> implements Spender {
     else if (!isOverdue || (outlet.isOutdated && poll.pages !== undefined)) this.results.deliver(poll, [reader]);
     outlet.onDemand = () => {
       this.regroup(poll);
+      if (state.keepsEarlierRows && poll.pass === undefined && !poll.origin?.isRestored) {
+        poll.isInvalidated = true;
+        this.schedule(poll);
+      }
       if (outlet.hasWorked && !outlet.hasDelivered && !outlet.isStale)
         outlet.setProblem(this.fetcher.statistics.reason('waiting for the first response since the takeover'));
     };
@@ -527,8 +531,9 @@ export class Poller<Service extends PolledService> implements Spender {
       this.finish(poll, undefined, undefined);
       this.results.deliver(poll, poll.readers, pass);
       if (this.table.has(poll)) this.table.retainLastGood(poll);
-      // An announced removal from a list with pages needs a second pass.
-      poll.isInvalidated ||= isInvalidated && [...poll.readers].some(({ state }) => state.hasDoubts);
+      // A list with pages needs a second pass for a removal that was announced, or that happened during a restart.
+      for (const { state } of poll.readers)
+        poll.isInvalidated ||= isInvalidated ? state.hasDoubts : state.keepsEarlierRows;
       this.results.save(poll);
     }
     for (const poll of polls[0]!.batched?.batch.succeeded(polls) ?? []) this.sendAtOnce(poll);

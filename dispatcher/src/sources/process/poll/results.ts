@@ -15,11 +15,11 @@ import {
 import { ListCheck } from './list-check.js';
 import type { Poll, Reader } from './poll.js';
 import { isExpired, type SavedResults } from './saved-results.js';
-import { type Fit, type Selected, selectedOf } from './selected.js';
+import { arrayOf, type Fit, type Selected, selectedOf } from './selected.js';
 
 const ONLY_THIS_PART = 'or set "next" to "none" if this part is enough';
 const PARTIAL: Readonly<Record<NonNullable<Page['partial']>, string>> = {
-  link: `the response is one page of a list; follow its pages with "each" and "key", ${ONLY_THIS_PART}`,
+  link: `the response is one page of a list; follow its pages with "each" and, unless it has "once", "key", ${ONLY_THIS_PART}`,
   range: `the response has only a range of the data; follow its pages with "next", ${ONLY_THIS_PART}`,
   malformed: 'the Link header is malformed; set "next" to "none" if the response has no further pages',
 };
@@ -147,8 +147,10 @@ export class Results {
         if (own === undefined) throw new SourceError('the saved result is from before a reload');
         return selectedOf([own.value as Item[]]);
       }
-      if (batch === undefined)
-        return selectedOf(documents.map((each, at) => this.select(pages[at]!, each, service, listCheck)));
+      if (batch === undefined) {
+        const items = documents.map((each, at) => this.select(pages[at]!, each, service, listCheck));
+        return key === undefined && service.each !== undefined ? arrayOf(items.flat()) : selectedOf(items);
+      }
       if (key === undefined && documents[0]!.text === '[]')
         throw new SourceError(`the response has no item for this key${service.where ? ' that matches "where"' : ''}`);
       return selectedOf(documents.map(({ value }) => value as Item[]));

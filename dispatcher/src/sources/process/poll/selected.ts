@@ -44,3 +44,13 @@ export function selectedOf(pages: readonly (readonly (Item | Misfit)[])[]): Sele
   const found = { values, misfits, isPaged: pages.length > 1 };
   return hasDuplicate ? { ...found, fit: 'ambiguous', mismatch: DUPLICATE_KEY } : { ...found, fit: 'whole' };
 }
+
+/** Joins items without keys into one answer, which must have all of them. */
+export function arrayOf(items: readonly (Item | Misfit)[]): Selected {
+  const bodies: string[] = [];
+  for (const item of items) {
+    if ('problem' in item) return { fit: 'none', mismatch: item.problem };
+    if (item.body !== undefined) bodies.push(item.body);
+  }
+  return { fit: 'whole', values: new Map([['', `[${bodies}]`]]), misfits: [], isPaged: false };
+}

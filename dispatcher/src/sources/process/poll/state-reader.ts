@@ -12,6 +12,8 @@ export class StateReader {
   private previous: ReadonlyMap<string, string> | undefined = undefined;
   /** The keys that one pass has missed. They may only have moved to a page that had been read already. */
   private doubted = new Set<string>();
+  /** Whether the only result so far has had several pages, so that it may lack rows which subscribers have. */
+  private isUnconfirmed = false;
   private skipped = 0;
 
   constructor(
@@ -21,7 +23,12 @@ export class StateReader {
 
   /** Whether the next pass must be read even if it is unchanged. */
   get hasDoubts(): boolean {
-    return this.doubted.size > 0;
+    return this.doubted.size > 0 || this.isUnconfirmed;
+  }
+
+  /** Whether subscribers keep rows from an earlier request until the next pass. */
+  get keepsEarlierRows(): boolean {
+    return this.isUnconfirmed && (this.outlet.isResumed || this.outlet.isInherited);
   }
 
   /**
@@ -36,7 +43,11 @@ export class StateReader {
 
   /** Sends values without changing `mismatch`, so that those of an older response are stale. */
   send({ values, misfits, isPaged }: Values, problem?: string): void {
-    this.outlet.setState(this.withDoubted(values, isPaged), problem ?? this.mismatch);
+    const { outlet } = this;
+    // Rows from before a change of the selection belong to another list.
+    this.isUnconfirmed =
+      isPaged && this.previous === undefined && !(outlet.isOnce || outlet.isOutdated || values.has(''));
+    outlet.setState(this.withDoubted(values, isPaged), problem ?? this.mismatch, this.isUnconfirmed);
     this.reportSkipped(misfits);
   }
 

@@ -5,6 +5,7 @@ import { InitialKeys } from '../../../../../dispatcher/dist/sources/process/feed
 import { TopicState } from '../../../../../dispatcher/dist/sources/process/feed/topic-state.js';
 import { Client } from '../../../../../dispatcher/dist/sources/process/network/client.js';
 import type { OpenResponse } from '../../../../../dispatcher/dist/sources/process/network/transport.js';
+import { Outlet } from '../../../../../dispatcher/dist/sources/process/outlet.js';
 import { StateReader } from '../../../../../dispatcher/dist/sources/process/poll/state-reader.js';
 import { type Canary, runCanary } from '../../../sim/canaries.js';
 import { patch } from '../../../sim/patch.js';
@@ -33,7 +34,11 @@ for (const kind of ['Link header', 'lines'] as const) {
 }
 
 canary('a row that one pass has missed is deleted', ['deletion'], 'offset', {}, () =>
-  patch(StateReader, 'withDoubted', (_self, _original, [values]) => values),
+  patch(StateReader, 'withDoubted', (_self, original, [values]) => original(values, false)),
+);
+
+canary('the first pass after a restart deletes a row', ['deletion'], 'offset', { events: ['kill runner'] }, () =>
+  patch(Outlet, 'setState', (_self, original, [values, problem]) => original(values, problem)),
 );
 
 canary('a row that fails "where" stays', ['equality'], 'WebSocket', {}, () => patch(TopicState, 'exclude', () => {}));

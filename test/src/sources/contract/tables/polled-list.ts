@@ -27,10 +27,9 @@ export class PolledList extends Upstream {
   readonly options;
   private readonly order: (a: Row, b: Row) => number;
   private readonly hasEtags: boolean;
-  /** The passes since the last restart. */
-  private passes: Pass[] = [];
-  /** The last complete pass before it, which a runner that has outlived its dispatcher delivers again. */
-  private remembered: Pass[] = [];
+  private readonly passes: Pass[] = [];
+  /** The number of passes before the last restart. */
+  private earlier = 0;
 
   constructor(
     model: Model,
@@ -50,19 +49,13 @@ export class PolledList extends Upstream {
 
   override restarted(): void {
     super.restarted();
-    this.remembered = this.lastComplete(1);
-    this.passes = [];
+    this.earlier = this.passes.length;
   }
 
-  /** A row can slip between the pages of any pass. After a restart, the first has none to be compared with. */
+  /** A row can slip between the pages of any pass, so only two in a row can hide it. */
   override hasHidden(id: string): boolean {
-    const last = this.lastComplete(2);
-    return last.length > 0 && last.every(({ ids }) => !ids.has(id));
-  }
-
-  private lastComplete(count: number): Pass[] {
-    const complete = this.passes.filter(({ isComplete }) => isComplete);
-    return complete.length > 0 ? complete.slice(-count) : this.remembered;
+    const last = this.passes.filter(({ isComplete }) => isComplete).slice(-2);
+    return last.length === 2 && last.every(({ ids }) => !ids.has(id));
   }
 
   private answer(url: URL, etag: string | undefined): OpenResponse | undefined {
@@ -119,6 +112,10 @@ export class PolledList extends Upstream {
     if (!isLast) return;
     if (model.rows.some(({ id, state, version }) => state === 'open' && version <= pass.version && !pass.ids.has(id)))
       model.count('rows that slipped between pages');
-    if (passes.filter(({ isComplete, version }) => isComplete && version === model.version).length >= 2) model.settle();
+    if (
+      passes.slice(this.earlier).filter(({ isComplete, version }) => isComplete && version === model.version).length >=
+      2
+    )
+      model.settle();
   }
 }
