@@ -55,6 +55,8 @@ export class TradeModel {
   /** Time until which a fault or a move between nodes can lose trades, or delay a gap. */
   disturbedUntil = 0;
   private readonly interruptions: Interruption[] = [];
+  /** Each may cause one gap until its time. */
+  private readonly losses: { readonly until: number }[] = [];
   /** The time at which each trade was first sent. */
   private readonly sentAt = new Map<number, number>();
 
@@ -77,6 +79,11 @@ export class TradeModel {
 
   interrupt(): void {
     this.interruptions.push({ at: this.referee.now(), sentBefore: this.sentAt.size, resync: {} });
+  }
+
+  /** Notes an interruption that the dispatcher may take some time to notice. */
+  expectLoss(withinMs: number): void {
+    this.losses.push({ until: this.referee.now() + withinMs });
   }
 
   sent(n: number): void {
@@ -147,7 +154,11 @@ export class TradeModel {
   private causes(view: TradeView): Cause[] {
     const since = this.referee.now() - this.referee.propagation;
     const resyncs = view.isSparse ? this.interruptions.filter(({ at }) => at >= since - RESYNC_WITHIN) : [];
-    const recent = [...this.interruptions.filter(({ at }) => at >= since), ...resyncs.map(({ resync }) => resync)];
+    const recent = [
+      ...this.interruptions.filter(({ at }) => at >= since),
+      ...resyncs.map(({ resync }) => resync),
+      ...this.losses.filter(({ until }) => until >= since),
+    ];
     return view.openedAt >= since && this.maySpanLoss(view) ? ['snapshot', ...recent] : recent;
   }
 

@@ -157,9 +157,10 @@ export class Trades {
     // "waits up to `lease` for the provider to confirm the cancellation" (cluster-reference.md).
     if (crashing.length === providers.length && scenario.topology.includes('cluster') && !scenario.hasStaticProviders)
       this.model.disturbedUntil = world.now + LONGEST_RESTART + LEASE;
-    // A merged stream lacks a static provider until it is dialed again, and the end of that outage is a gap.
-    else if (crashing.length > 0 && scenario.sendHandler === 'all' && scenario.hasStaticProviders)
-      this.model.disturbedUntil = world.now + LONGEST_RESTART + RESUME_WITHIN;
+    // A merged stream has a gap when it notices a provider's loss, and another when a static one's outage ends.
+    if (scenario.sendHandler === 'all')
+      for (let count = crashing.length * (scenario.hasStaticProviders ? 2 : 1); count > 0; count--)
+        this.model.expectLoss(LONGEST_RESTART + RESUME_WITHIN);
     await this.trade(8);
   }
 
