@@ -23,6 +23,15 @@ test('a value that a reload has held back is not current after a reconnection', 
   assert.equal((await simulateSource('sse', 5)).failure, undefined);
 });
 
+test('a value that an unreadable message has discarded is not complete for a later reader', async () => {
+  assert.equal((await simulateSource('sse-ids', 1)).failure, undefined);
+  assert.equal((await simulateSource('sse', 8)).failure, undefined);
+});
+
+test('a crash after a reload does not skip the value whose event ID was saved', async () => {
+  assert.equal((await simulateSource('sse-ids', 12)).failure, undefined);
+});
+
 test('a bucket that lacks a token only by a rounding error does not cause a busy loop', async () => {
   assert.equal((await simulateSource('sse-topics', 45)).failure, undefined);
 });

@@ -131,6 +131,7 @@ export class TopicState {
 
   /** Prepares for a subscription that does not resume the previous one. `setProblem` must follow. */
   restart(): void {
+    if (this.lacksValue) this.suspend();
     this.isContinued = false;
     this.needsRenewal = false;
     this.hasSnapshot = false;
@@ -154,6 +155,7 @@ export class TopicState {
     const { service } = this;
     const hasState = service.loadWait !== 0 && (service.retention.keep === 'last' || maxKeysOf(service) > 0);
     this.needsRenewal = this.isTable || hasState;
+    if (this.lacksValue) for (const { load } of this.outlets) load.begin();
     if (!this.isTable) return;
     for (const outlet of this.outlets) {
       outlet.load.doubt();
@@ -171,6 +173,7 @@ export class TopicState {
     for (const { load } of this.outlets) {
       // The next connection has the whole wait to send a value, before the source counts as silent.
       if (this.isBehind && this.phase === 'closed') load.begin();
+      if (this.isValue) load.doubt();
       load.gap(isKeyless);
     }
   }
@@ -186,9 +189,22 @@ export class TopicState {
     // A message without a key, such as a heartbeat or an error, is no part of a table's snapshot.
     if (key !== '' || !this.isTable) this.received(key, body === undefined);
     this.retain(key, body);
-    if (this.needsRenewal && !this.isTable && this.service.retention.keep === 'last') this.needsRenewal = false;
+    const { lacksValue } = this;
+    if (lacksValue) this.needsRenewal = false;
     this.isBehind = false;
     for (const outlet of this.outlets) if (!this.held.has(outlet)) outlet.event(key, body, this.torn);
+    if (lacksValue && this.phase === 'complete') for (const outlet of [...this.outlets]) this.complete(outlet);
+    // The next runner resumes after this message, so a value must not wait for further keys.
+    else if (this.held.size > 0 && this.isValue) this.finish();
+  }
+
+  private get isValue(): boolean {
+    return !this.isTable && this.service.retention.keep === 'last';
+  }
+
+  /** The gap of an unreadable message discards the value, so a complete state would be empty for a new reader. */
+  private get lacksValue(): boolean {
+    return this.needsRenewal && this.isValue;
   }
 
   /** An unreadable message may have added a row, so a table stays stale even if it has no rows or all of them change. */
@@ -326,6 +342,7 @@ export class TopicState {
   }
 
   private complete(outlet: Outlet): void {
+    if (this.lacksValue) return;
     if (!this.held.has(outlet)) {
       outlet.isOutdated = false;
       outlet.load.end(this.isSilent || !this.isTable ? 'silence' : 'pause');

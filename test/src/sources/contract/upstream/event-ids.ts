@@ -16,7 +16,7 @@ export class EventIds {
     if (!this.known.has(topic)) this.known.set(topic, { runner, at: this.stage.world.now });
   }
 
-  /** Called when the upstream rejects an ID, which the runner may then forget. */
+  /** Called when the upstream rejects an ID or sends an unreadable message, after which the runner may start over. */
   rejected(topic: string): void {
     this.known.delete(topic);
   }

@@ -8,6 +8,8 @@ const HEARTBEAT = 2000;
 /** Longest time between two messages of a snapshot, in ms. A longer pause would look like its end. */
 const SNAPSHOT_STEP = 150;
 
+export const UNREADABLE = '{"type":"row","topic":';
+
 /** The runner's end of a connection or of a command's output. */
 export interface Sink {
   message(text: string, id: string | undefined): void;
@@ -68,7 +70,7 @@ export class Connection {
     if (fault === 'down' || fault === 'restart') this.end(false);
     else if (fault === 'planned end') this.end(true);
     else if (fault === 'silence') this.stall();
-    else if (fault === 'unreadable message') this.send('{"type":"row","topic":', undefined);
+    else if (fault === 'unreadable message') this.send(UNREADABLE, undefined);
     else if (fault === 'bad topic' && badTopic !== undefined && this.topics.delete(badTopic)) this.refuse(badTopic);
   }
 

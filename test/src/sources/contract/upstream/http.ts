@@ -1,7 +1,7 @@
 import type { SourceRequest, Transport } from '../../../../../dispatcher/dist/sources/process/network/transport.js';
 import type { SimProcess } from '../../../support/simulated-runtime.js';
 import { TOKEN_PATH } from '../configuration.js';
-import type { Sink } from './feed.js';
+import { type Sink, UNREADABLE } from './feed.js';
 import { type Answer, BUSY, ERROR, PAGE, type Reply } from './gateway.js';
 import { Pipe, systemError } from './pipe.js';
 import { answerPoll } from './polled-api.js';
@@ -116,7 +116,7 @@ class Exchange {
         if (signal.aborted) return;
         world.trace(`${runner.name} reads ${id ?? ''} ${text}`);
         body.write(isLines ? `${text}\n` : `${id === undefined ? '' : `id: ${id}\n`}data: ${text}\n\n`);
-        if (text === BUSY) upstream.eventIds.rejected(topic);
+        if (text === BUSY || text === UNREADABLE) upstream.eventIds.rejected(topic);
         else if (id !== undefined) upstream.eventIds.delivered(runner, topic);
       },
       fragment: (text) => body.write(isLines ? text : `data: ${text}`),
