@@ -54,13 +54,11 @@ export class Deployment {
       log: this.logOf(process),
       date: () => DATE + world.now,
     });
-    // A refresh token requires a data directory.
-    if (scenario.hasOAuth)
-      this.dispatcher.sourceRunners.records.storeIn({
-        read: () => [],
-        readTrial: () => undefined,
-        write: async () => {},
-      });
+    this.dispatcher.sourceRunners.records.storeIn({
+      read: () => [],
+      readTrial: () => undefined,
+      write: async () => {},
+    });
     this.dispatcher.start().catch((error) => world.fail(error));
     this.hosts = scenario.routes.map((hasRoute, at) => ({ name: `runner-${'xy'[at]}`, hasRoute, running: undefined }));
     for (const [at, host] of this.hosts.entries()) world.later(100 * at, () => this.start(host));

@@ -82,6 +82,11 @@ export class Feed {
     else this.reconnect.start(0);
   }
 
+  /** Ends the backoff, because the cause of the failures may have passed. */
+  retryNow(): void {
+    if (this.reconnect.active) this.reconnect.start(0);
+  }
+
   /** Ends the current connection as a failure. */
   abort(error: SourceError): void {
     this.controller.abort(error);

@@ -130,7 +130,10 @@ export class EventStream implements FeedReader {
   private async open(hooks: Hooks, signal: AbortSignal): Promise<Connection | Verdict> {
     const { client, service, feed, position } = this;
     const accept = service.stream === 'sse' ? 'text/event-stream' : 'application/x-ndjson, application/json';
-    let address = addressOf(client.definition, this.target, { $now: Date.now() });
+    const start = addressOf(client.definition, this.target, { $now: Date.now() });
+    let address = start;
+    let first: SourceRequest | undefined;
+    let hasRepeated = false;
     for (let count = 0; ; count++) {
       await this.awaitBudget(signal, count === 0 && !feed.hasWorked);
       if (this.origin === 'unread') this.restore();
@@ -154,8 +157,14 @@ export class EventStream implements FeedReader {
       client.context.trace?.('response', `${status} ${header('content-type') ?? ''}\n${body ? textOf(body) : ''}`);
       const obstacle = this.obstacleOf(response);
       const reading = obstacle === undefined || status === 204 ? 'readable' : 'unreadable';
-      const verdict = client.judge(request, response, body && parseDocument(body), reading, service);
-      if (verdict.hasNewToken && count === 0) continue;
+      if (address === start) first = request;
+      const verdict = client.judge(first!, response, body && parseDocument(body), reading, service);
+      // A POST that was redirected may have had its effect.
+      if (verdict.hasNewToken && !hasRepeated && (address === start || start.body === undefined)) {
+        hasRepeated = true;
+        address = start;
+        continue;
+      }
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);
       this.hasActed ||= redirect !== undefined && redirect.body !== address.body;

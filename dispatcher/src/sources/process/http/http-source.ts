@@ -36,7 +36,10 @@ export class HttpSource implements Source<HttpServiceDefinition> {
       new HttpFetcher(client),
       results && { results, permit: client.permit, saved: client.saved },
     );
-    client.onLoginDue = () => this.poller.retryFailed();
+    client.onLoginDue = () => {
+      this.poller.retryFailed();
+      for (const { feed } of this.streams.values()) feed.retryNow();
+    };
     this.refresh = new Timeout(client.context.timers, () => this.savePositions());
   }
 

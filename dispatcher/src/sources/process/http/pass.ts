@@ -34,7 +34,7 @@ export class HttpPass implements Pass {
   private address: Address | undefined = undefined;
   private redirects = 0;
   /** The request that the redirects began with. */
-  private beforeRedirects: Address | undefined = undefined;
+  private beforeRedirects: { address: Address; request: SourceRequest } | undefined = undefined;
   private hasRepeated = false;
   /** Whether the next request repeats one whose connection had closed. */
   private isResending = false;
@@ -113,8 +113,8 @@ export class HttpPass implements Pass {
     const { document, failure } = decoded;
     const isReadable = isSame || (document === null ? !this.lacksBody(response) : document !== undefined);
     const reading = failure !== undefined ? 'undecoded' : isReadable ? 'readable' : 'unreadable';
-    const verdict = client.judge(request, response, document ?? undefined, reading, service);
-    if (this.redirects === 0) this.beforeRedirects = address;
+    if (this.redirects === 0) this.beforeRedirects = { address, request };
+    const verdict = client.judge(this.beforeRedirects!.request, response, document ?? undefined, reading, service);
     if (verdict.hasNewToken && !this.hasRepeated) {
       this.hasRepeated = true;
       this.undoRedirects();
@@ -183,8 +183,9 @@ export class HttpPass implements Pass {
 
   /** The destination may be the login page, which rejects a new token too. A call that was posted may have had its effect. */
   private undoRedirects(): void {
-    if (this.target.service.once && this.beforeRedirects!.body !== undefined) return;
-    this.address = this.beforeRedirects;
+    const { address } = this.beforeRedirects!;
+    if (this.target.service.once && address.body !== undefined) return;
+    this.address = address;
     this.redirects = 0;
   }
 

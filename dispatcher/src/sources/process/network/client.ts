@@ -262,7 +262,10 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return oauth.current(this.requester!) ?? this.inTime('no access token', () => oauth.renewed());
   }
 
-  /** Decides whether the response to a prepared request is an error, and applies its pause or its rejection of a token. */
+  /**
+   * Decides whether the response to a prepared request is an error, and applies its pause or its rejection of a token.
+   * After redirects, pass the first request: a login page rejects the token that has led there, and not a newer one.
+   */
   judge(
     { headers }: SourceRequest,
     { status, header }: Omit<Response, 'body'>,
