@@ -199,6 +199,7 @@ class Offer(Payload):
     declared: bool = False
     calls: list[int] = field(default_factory=list)
     provider: int = 0
+    bodies: list[int] = field(default_factory=list)
 
 
 @dataclass
@@ -264,6 +265,7 @@ class Push(Payload):
     json: bool = False
     timeout_ms: int = 0
     declared: str = ""
+    body_id: int = 0
 
 
 @dataclass

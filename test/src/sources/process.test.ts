@@ -79,7 +79,7 @@ test('the sources process, its commands and its private directory end with a kil
   await until(() => !pids.some(isAlive) && !existsSync(directory), 'nothing is left', 30_000);
 });
 
-test('a reload starts, changes and stops the sources without disturbing unchanged streams', async (t) => {
+test('a reload starts, changes and stops the sources without repeating unchanged values', async (t) => {
   const api = await echoPath(t);
   const { local, client, reload } = await startSources(t, {}, []);
   assert.deepEqual(childPids(local.logged), []);
@@ -94,7 +94,8 @@ test('a reload starts, changes and stops the sources without disturbing unchange
   const repolled = () => api.requests.filter(({ url, headers }) => url === '/a' && headers['x-version'] === '2');
   await until(() => second.texts.length + third.texts.length === 3 && repolled().length > 1, 'the changes apply');
   assert.deepEqual([first.texts, second.texts, third.texts], [['"/a"'], ['"/b"', '"/c"'], ['"/d"']]);
-  assert.deepEqual([first.reasons, second.reasons], [[], []]);
+  // Any header may select another account.
+  for (const { reasons } of [first, second]) assert.match(reasons[0]!, /first response with the new credentials/);
 
   // The dispatcher discards the snapshot when `keep` changes, so the source must send the unchanged value again.
   await reload(changed, [{ ...polled(1, '/a'), keep: { ring: 5 } }]);

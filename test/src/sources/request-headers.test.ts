@@ -6,15 +6,16 @@ import { TOKEN_URL } from './simulated-clients.js';
 const budget = '100/1s';
 
 test('a source can declare that a Retry-After counts although it equals the reset of its quota', async () => {
-  const errors = JSON.parse('[{"status":403,"then":"retry"}]');
-  for (const [options, count] of [
-    [{}, 3],
-    [{ retryAfter: 'always' }, 1],
-    [{ retryAfter: 'always', errors }, 1],
+  const errors = JSON.parse('[{"status":500,"then":"retry"}]');
+  for (const [status, options, count] of [
+    [403, {}, 1],
+    [500, {}, 3],
+    [500, { retryAfter: 'always' }, 1],
+    [500, { retryAfter: 'always', errors }, 1],
   ] as const) {
     const api = new SimulatedApi({ budget, ...options }, { every: '10s' });
     api.answer = () => ({
-      status: 403,
+      status,
       headers: { 'retry-after': '60', 'x-ratelimit-remaining': '29', 'x-ratelimit-reset': '60' },
     });
     api.subscribe(1);

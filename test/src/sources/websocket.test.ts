@@ -253,12 +253,16 @@ test('a service that selects nothing in the messages of its topic becomes stale'
   assert.match(seen.reasons[0]!, /"messages" selects nothing/);
 });
 
-test('a new token keeps the connection', async (t) => {
+test('a new token replaces the connection, with a gap', async (t) => {
   const { feed, watch, hasTopics, configure } = await startFeed(t, { headers: { authorization: 'old' } });
   const seen = watch('A');
   await hasTopics('A');
   configure({ headers: { authorization: 'new' } });
-  feed.update();
-  await until(() => seen.texts.length > 0, 'the update arrives');
-  assert.deepEqual([feed.dials, seen.gaps], [1, 0]);
+  await until(() => feed.dials === 2 && seen.gaps > 0, 'the source has reconnected');
+  const hasUpdate = () => {
+    feed.update();
+    return seen.texts.length > 0;
+  };
+  await until(hasUpdate, 'an update arrives');
+  assert.deepEqual([feed.dials, seen.gaps], [2, 1]);
 });
