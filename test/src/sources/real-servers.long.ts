@@ -151,8 +151,8 @@ test(
     await until(() => table.size > 0 || /raise "maxPages"/.test(table.reason), 'the limit is reported', 3 * PATIENCE);
     await report();
     await until(() => seen.state === 'stale', 'the stream is stale', PATIENCE);
-  // A table that has never been complete shows the reason while it is loading.
-  assert.deepEqual([table.size, table.status], [0, 'loading']);
+    // A table that has never been complete shows the reason while it is loading.
+    assert.deepEqual([table.size, table.status], [0, 'loading']);
     await reload(sources, [{ ...issues, source: { ...issues.source, maxPages: 200 } }]);
     await until(() => table.status === 'live', 'the list is complete', 3 * PATIENCE);
     await report();
