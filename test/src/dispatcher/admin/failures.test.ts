@@ -30,7 +30,12 @@ test('a full queue is a critical problem until it has rejected nothing for a min
   await publish(system, 2);
   assert.deepEqual(await failuresOf(system), []);
   await publish(system, 3);
-  assert.deepEqual(await failuresOf(system), ['critical: jobs (4001): 3 publishes rejected by a full queue']);
+  const [problem, ...others] = await failuresOf(system);
+  assert.match(
+    problem!,
+    /^critical: jobs \(4001\): 3 publishes rejected by a full queue \(latest: .* first named group/,
+  );
+  assert.deepEqual(others, []);
   await system.advance(61_000);
   assert.deepEqual(await failuresOf(system), []);
 });

@@ -15,10 +15,11 @@ test('posts that wait for NATS keep their order, and one that has timed out is n
     }
   };
   const delivered: number[] = [];
-  const accept = (_code: number, { message }: { message: Uint8Array }) => ({ sequence: delivered.push(message[0]!) });
+  const acceptAll = (_code: number, events: { message: Uint8Array }[]) =>
+    events.map(({ message }) => ({ sequence: delivered.push(message[0]!) }));
   const membership = { isUnheard: true };
   const pushes = new RemotePushes(
-    { core: { now, context: { timers } }, pushes: { accept } } as never,
+    { core: { now, context: { timers } }, pushes: { acceptAll } } as never,
     { self: 'a', ownerOf: () => 'a', membership } as never,
     { serve() {} } as never,
     {} as never,
