@@ -16,6 +16,8 @@ export interface CallOutcome {
   readonly params: string;
   /** The last response of a successful run. */
   readonly result: Uint8Array | undefined;
+  /** Whether other responses have preceded the result. */
+  readonly isPartial: boolean;
   readonly ending: Ending;
 }
 
@@ -24,13 +26,15 @@ export class SharedOutcome implements CallOutcome {
   readonly code: number;
   readonly params: string;
   readonly result: Uint8Array | undefined = undefined;
+  readonly isPartial: boolean;
   readonly ending: Ending;
   private uses = 0;
 
-  constructor({ code, params, result, ending }: CallOutcome) {
+  constructor({ code, params, result, isPartial, ending }: CallOutcome) {
     this.code = code;
     this.params = params;
     this.result = result && new Uint8Array(result);
+    this.isPartial = isPartial;
     this.ending = ending;
   }
 
@@ -49,9 +53,9 @@ export class SharedOutcome implements CallOutcome {
   }
 }
 
-export function canBePacked({ params, result, ending }: CallOutcome): boolean {
+export function canBePacked({ params, result, isPartial, ending }: CallOutcome): boolean {
   const isUsual = ending.code === 'COMPLETED' && ending.message === '' && ending.exit === undefined;
-  return isUsual && params.length + result!.length <= MAX_PACKED;
+  return isUsual && !isPartial && params.length + result!.length <= MAX_PACKED;
 }
 
 export class OutcomePage {
@@ -114,7 +118,8 @@ export class OutcomePage {
     const { packed } = this;
     const resultAt = at + HEADER + readU32(packed, at + 4);
     const result = packed.slice(resultAt, resultAt + readU32(packed, at + 8));
-    return { code: readU32(packed, at), params: keyOf(packed, at + HEADER, resultAt), result, ending: COMPLETED };
+    const params = keyOf(packed, at + HEADER, resultAt);
+    return { code: readU32(packed, at), params, result, isPartial: false, ending: COMPLETED };
   }
 
   /** Returns the bytes that are freed. */

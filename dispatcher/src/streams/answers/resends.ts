@@ -98,7 +98,8 @@ export class Resends {
     const requests = this.byName === undefined ? [this.first] : [...this.byName.values()];
     const callers = requests.every(isCaller) ? requests : requests.filter(isCaller);
     const result = isSuccess(ending) ? this.result : undefined;
-    service.owner.recentOutcomes.add(callers, { code, params, result, ending });
+    const isPartial = result !== undefined && (stream.messagesIn > 1 || stream.continuity.hasJoinedLate);
+    service.owner.recentOutcomes.add(callers, { code, params, result, isPartial, ending });
   }
 
   /** A loss or a new run of the handler after the last response leaves the result unknown. */

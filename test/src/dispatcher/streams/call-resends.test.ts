@@ -20,10 +20,11 @@ const call = (client: Client, options: Parameters<Client['request']>[1] = {}): P
     ({ message }) => message,
   );
 
-async function setUp(service: object, caller = CENTRE, broken = caller) {
-  const { system, provide, advance } = await standalone(service);
+/** @param more Further configuration of the caller's dispatcher. */
+async function setUp(service: object, caller = CENTRE, broken = caller, more = {}) {
+  const { system, provide, advance } = await standalone(service, caller === CENTRE ? more : {});
   const runs = await provide(silent);
-  if (caller === EDGE) await system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }]);
+  if (caller === EDGE) await system.start(EDGE, [{ code: CODE, providers: [relayTo(CENTRE)] }], more);
   const client = new Client(system.dial(caller));
   await advance(100);
   const link = system.network.links(broken).at(-1)!;
@@ -93,6 +94,38 @@ for (const [kind, service] of Object.entries(SERVICES)) {
         await reconnect();
         assert.equal(runs.length, 1);
         assert.match(await answer, /no such order/);
+      });
+    }
+  }
+}
+
+const GUESTS = {
+  access: { roles: { guest: { subscribe: 'all', provide: 'all', filter: '!has(attrs.secret)' } }, anonymous: 'guest' },
+};
+
+for (const [kind, service] of Object.entries({ ...SERVICES, cached: { ...SERVICES.declared, cache: '1ms' } })) {
+  for (const [where, caller, broken] of ROUTES) {
+    for (const isAccepted of [false, true]) {
+      const subject = `${isAccepted ? 'an accepted' : 'a pending'} call of the ${kind} service`;
+
+      test(`${subject} does not end empty if progress and a hidden result are lost on ${where}`, async () => {
+        const { runs, client, advance, link, reconnect } = await setUp(service, caller, broken, GUESTS);
+        const answer = client.request(CODE, { timeoutMs: 600_000 }).catch(({ code, retryable }) => [code, retryable]);
+        const respond = () => {
+          const run = runs.at(-1)!;
+          run.respond('progress');
+          run.respond('result', { attrs: { secret: true }, final: true });
+        };
+        await advance(100);
+        if (isAccepted) runs[0]!.live();
+        await advance(100);
+        link.dropping = link.peer!.dropping = true;
+        respond();
+        await advance(100);
+        await reconnect();
+        if (runs.length > 1) respond();
+        await advance(100);
+        assert.deepEqual(await answer, runs.length > 1 ? ['FORBIDDEN', false] : ['SESSION_LOST', true]);
       });
     }
   }
