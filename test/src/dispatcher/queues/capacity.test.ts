@@ -41,7 +41,7 @@ for (const storage of ['disk', 'memory'] as const) {
     }
     const late = world.consume('late', 1000);
     await world.settle();
-    assert.deepEqual([late.sequences, late.lost], [[1], []]);
+    assert.deepEqual([late.sequences, late.lost], [[1], [{ count: 499, first: 2, last: 500, reason: 'retention' }]]);
   });
 }
 
@@ -89,7 +89,7 @@ test('removed and freed messages stay removed after a restart, and their records
   const late = world.consume('late', 10_000);
   await world.settle();
   assert.ok(late.sequences.includes(2299) && !late.sequences.includes(2301) && !late.sequences.includes(2));
-  assert.deepEqual(late.lost, []);
+  assert.deepEqual(late.lost, [{ count: 1250, first: 2, last: 2500, reason: 'retention' }]);
   world.queue.purge();
   await world.settle();
   assert.deepEqual([...world.queue.removed], []);

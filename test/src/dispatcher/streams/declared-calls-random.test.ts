@@ -5,7 +5,7 @@ import { SeededRandom } from '../../support/memory-link.js';
 import { CENTRE, CODE, standalone } from '../../support/topologies.js';
 
 /** One request may take half of it, which is one run. */
-const CONCURRENCY = 3;
+const CONCURRENCY = 2;
 const variants = [
   {},
   { retry: true },
