@@ -1,12 +1,9 @@
 #!/usr/bin/env node
 import { existsSync } from 'node:fs';
 
-const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 20 || (major === 20 && minor < 19)) {
-  // This is only a warning, because some commands work on older versions.
-  console.error(`trunkline: Node.js ${process.versions.node} is not supported; install Node.js 20.19 or later`);
-  // The other commands fail before version 20, and a stack trace would bury the reason.
-  if (major < 20) Error.stackTraceLimit = 0;
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  console.error(`trunkline: Node.js ${process.versions.node} is not supported; install Node.js 26 or later`);
+  process.exit(1);
 }
 
 // The combined package has a bundle, which starts faster. `@trunkline/cli` alone has only the separate modules.

@@ -32,14 +32,11 @@ test('a build outside a repository takes its commit from TRUNKLINE_COMMIT, or ha
 
 test('an unsupported Node.js version is named in place of a stack trace', async (context) => {
   const folder = temporaryFolder(context);
-  const imitation = join(folder, 'node18.cjs');
-  writeFileSync(
-    imitation,
-    "Object.defineProperty(process.versions, 'node', { value: '18.20.8' }); delete String.prototype.isWellFormed;",
-  );
+  const imitation = join(folder, 'node24.cjs');
+  writeFileSync(imitation, "Object.defineProperty(process.versions, 'node', { value: '24.1.0' });");
   const env = { NODE_OPTIONS: `--require ${imitation}` };
   const check = trunkline(context, ['check', 'cli/init/trunkline.json'], { env });
   assert.equal(await check.exited, 1);
-  assert.match(check.err, /^trunkline: Node\.js 18\.20\.8 is not supported; install Node\.js 20\.19 or later\n/);
+  assert.match(check.err, /^trunkline: Node\.js 24\.1\.0 is not supported; install Node\.js 26 or later\n/);
   assert.doesNotMatch(check.err, /^\s+at /m);
 });

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { RequestListener } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
-import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
@@ -129,7 +128,7 @@ test(
     await call('POST', '/user/repos', { name: 'node', private: true });
     await call('POST', '/repos/nodejs/node/issues', { title: 'Issue' });
     // Copying the row takes milliseconds, whereas the API would take minutes.
-    const { DatabaseSync } = createRequire(import.meta.url)('@photostructure/sqlite');
+    const { DatabaseSync } = await import('node:sqlite');
     const database = new DatabaseSync(join(folder, 'gitea.db'));
     database.exec(`PRAGMA busy_timeout = ${PATIENCE};
     CREATE TEMP TABLE copies AS

@@ -1,4 +1,4 @@
-import { generateKeyPairSync, type JsonWebKey, type KeyObject, sign } from 'node:crypto';
+import { generateKeyPairSync, type KeyObject, sign, type webcrypto } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 
 /** An Ed25519 key pair that signs JWTs. */
 export class SigningKey {
-  readonly jwk: JsonWebKey;
+  readonly jwk: webcrypto.JsonWebKey;
   private readonly privateKey: KeyObject;
 
   constructor(readonly kid: string) {

@@ -22,18 +22,9 @@ const RESULTS = new Map([
   [3850, 'SQLITE_IOERR_LOCK'],
 ]);
 
-/** Result codes by SQLite's message, for errors of `Statement#all`, to which `@photostructure/sqlite` adds no code. */
-const RESULTS_BY_MESSAGE = new Map<unknown, number>([
-  ['database is locked', 5],
-  ['disk I/O error', 10],
-  ['database disk image is malformed', 11],
-  ['database or disk is full', 13],
-  ['file is not a database', 26],
-]);
-
 /** Returns the SQLite result name of an error, or the error code of a system or Node.js error. */
 function codeOf(error: unknown): string {
-  const { code = '', message, errcode = RESULTS_BY_MESSAGE.get(message) } = (error ?? {}) as Record<string, unknown>;
+  const { code = '', errcode } = (error ?? {}) as Record<string, unknown>;
   if (typeof errcode !== 'number') return String(code);
   // The lowest byte of an extended result code is the primary result code.
   return RESULTS.get(errcode) ?? RESULTS.get(errcode & 255) ?? `SQLite result ${errcode}`;

@@ -84,7 +84,7 @@ export class SqliteStore implements Store {
     worker.on('messageerror', (error) =>
       this.end(`a reply from the worker thread could not be read: ${error.message}`),
     );
-    worker.on('error', (error) => this.end(`the worker thread failed: ${error.message}`));
+    worker.on('error', (error: Error) => this.end(`the worker thread failed: ${error.message}`));
     worker.on('exit', () => this.end('the worker thread exited'));
     try {
       return contentsOf(await this.request<PackedContents>({ kind: 'open' }));

@@ -1,7 +1,6 @@
 // Writes stores with the table layout of formats 1 to 3, in which each queue has its own table.
 import assert from 'node:assert/strict';
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -17,7 +16,7 @@ interface Database {
   close(): void;
 }
 
-const { DatabaseSync } = createRequire(import.meta.url)('@photostructure/sqlite') as {
+const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as {
   DatabaseSync: new (file: string) => Database;
 };
 
