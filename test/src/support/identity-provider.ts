@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 
 /** An Ed25519 key pair that signs JWTs. */
 export class SigningKey {
-  readonly jwk: webcrypto.JsonWebKey;
+  readonly jwk: webcrypto.JsonWebKey & { kid: string };
   private readonly privateKey: KeyObject;
 
   constructor(readonly kid: string) {
