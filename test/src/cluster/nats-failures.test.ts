@@ -165,7 +165,7 @@ test('rereads the TLS files for each attempt', NATS, async (t) => {
     copyFileSync(fileOf(`${own}.key`), tls.keyFile);
   };
   const { logged, up } = open(t, [server.url], { tls });
-  await logged(/ENOENT/);
+  await logged(/cert doesn't exist/);
   install('two', 'one');
   await logged(/self.signed certificate/);
   install('one', 'two');
@@ -196,15 +196,15 @@ test('checks a discovered IP address against the host name of the previous serve
     return NatsServer.start(`server_name: ${name}\n${tlsBlock(name)}\ncluster { ${cluster} }`);
   };
   await using listed = await start('one', 0);
-  await using discovered = await start('address', 1);
   const caFile = join(temporaryFolder(t), 'ca.pem');
   writeFileSync(caFile, ['one.pem', 'address.pem'].map((name) => readFileSync(fileOf(name))).join('\n'));
-  const probe = open(t, [listed.url], { tls: { caFile } }).connection;
-  await until(() => probe.client?.info?.connect_urls?.length === 2, 'the servers know each other');
   const url = `tls://localhost:${listed.port}`;
   const partial = open(t, [url], { tls: { caFile } });
-  const complete = open(t, [url, discovered.url], { tls: { caFile } });
+  // The client ignores the addresses in the unencrypted greeting, so it discovers a server that joins later.
   await partial.up();
+  await using discovered = await start('address', 1);
+  await until(() => partial.connection.client?.info?.connect_urls?.length === 2, 'the second server is advertised');
+  const complete = open(t, [url, discovered.url], { tls: { caFile } });
   await listed.kill();
   await partial.logged(/Host: localhost\. is not/);
   await until(() => complete.connection.client?.info?.server_name === 'address', 'a listed server is accepted');

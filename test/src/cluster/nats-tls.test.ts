@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { connect as connectTls, createServer } from 'node:tls';
 import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
@@ -34,24 +31,6 @@ async function outcome(certificate: string, ip: string, caFile = `${fileOf(certi
   }
 }
 
-/** Like `outcome`, but upgrades a socket with the default check of Node.js, as the NATS client does on its own. */
-async function defaultOutcome(certificate: string, ip: string): Promise<string> {
-  const [cert, key] = ['pem', 'key'].map((extension) => readFileSync(`${fileOf(certificate)}.${extension}`));
-  const server = createServer({ cert, key }, (peer) => peer.on('error', () => {})).listen(0, ip);
-  await once(server, 'listening');
-  const socket = connect((server.address() as AddressInfo).port, ip);
-  try {
-    await once(socket, 'connect');
-    await once(connectTls({ socket, ca: cert }), 'secureConnect');
-    return 'connected';
-  } catch (error) {
-    return (error as Error).message;
-  } finally {
-    socket.destroy();
-    server.close();
-  }
-}
-
 test(
   'the certificate of a NATS server is checked against its IP address',
   requires('nats-server', 'linux'),
@@ -61,14 +40,9 @@ test(
   },
 );
 
-// Node.js 20 and 22 accept it, so releases up to 1.0.0 did. Node.js 26 does not.
-test(
-  'a certificate for localhost works at an IP address if Node.js accepts it',
-  requires('nats-server', 'linux'),
-  async () => {
-    assert.equal(await outcome('one', '127.0.0.2'), await defaultOutcome('one', '127.0.0.2'));
-  },
-);
+test('a certificate for localhost is refused at an IP address', requires('nats-server', 'linux'), async () => {
+  assert.match(await outcome('one', '127.0.0.2'), /127\.0\.0\.2 is not in the cert's list/);
+});
 
 test('the CA file may have a byte order mark and CRLF', requires('nats-server', 'linux'), async (t) => {
   const file = join(temporaryFolder(t), 'ca.pem');

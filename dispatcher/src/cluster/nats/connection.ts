@@ -1,10 +1,22 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { JetStreamManager } from '@nats-io/jetstream';
-import type { ConnectionOptions, Msg, NatsConnection as NatsClient, Subscription } from '@nats-io/transport-node';
+import type {
+  ConnectionOptions,
+  Msg,
+  NatsConnection as NatsClient,
+  Subscription,
+  TlsOptions,
+} from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
-import { bytesReceived, connectClient, leaveServer } from './client-internals.js';
+import { bytesReceived, connectClient } from './client-internals.js';
 import { readCredentials } from './credentials.js';
-import { type NatsTls, tlsOf } from './tls.js';
+
+/** Paths of the PEM files for a TLS connection to NATS. The client rereads them for each connection. */
+export interface NatsTls {
+  readonly caFile?: string | undefined;
+  readonly certificateFile?: string | undefined;
+  readonly keyFile?: string | undefined;
+}
 
 /** Server addresses and credentials for the NATS connection. */
 export interface NatsOptions {
@@ -184,7 +196,7 @@ export class NatsConnection {
   }
 
   private reconnect(client: NatsClient): void {
-    leaveServer(client).catch((error: Error) => this.logError(error.message));
+    client.reconnect().catch((error: Error) => this.logError(error.message));
   }
 
   /**
@@ -308,7 +320,7 @@ export class NatsConnection {
     );
   }
 
-  /** Logs exceptions from `action`. The NATS client would close its connection if a callback threw. */
+  /** Logs exceptions from `action`, which the NATS client would only print to the console. */
   guard(action: () => void): void {
     try {
       action();
@@ -322,6 +334,14 @@ export class NatsConnection {
     await this.current?.close();
     await this.run;
   }
+}
+
+function tlsOf({ caFile, certificateFile, keyFile }: NatsTls = {}): TlsOptions {
+  return {
+    ...(caFile && { caFile }),
+    ...(certificateFile && { certFile: certificateFile }),
+    ...(keyFile && { keyFile }),
+  };
 }
 
 interface ServerUrl {
