@@ -112,7 +112,7 @@ export class QueueSetup {
       await this.#publisher.call('start', { queue, size, inFlight, count: 1 });
       await consumer.call('until', { count: 1 });
       const results = [];
-      for (let before = 1; results.length < rounds; ) {
+      for (let before = 1; results.length < rounds;) {
         const empty = await this.#withSeparateConsumers(() => this.groups({ groups: 1, size, inFlight, ms }));
         const full = await this.#measureEndToEnd(queue, [consumer], { size, inFlight, ms }, before);
         before += full.count;

@@ -80,7 +80,7 @@ export function floodKeys({ keys, size }) {
 
 async function sendKeys(subscription, { keys, body }) {
   const options = Array.from({ length: RESPONSES }, (_, n) => ({ key: `k${n % keys}`, attrs: { n: n % keys } }));
-  for (let next = 0; !stopping; ) {
+  for (let next = 0; !stopping;) {
     let taken = true;
     for (let left = 2000; left > 0 && taken; left--) {
       taken = subscription.respond(body, options[next]);

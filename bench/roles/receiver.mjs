@@ -69,7 +69,7 @@ export function resetLatency() {
 export async function latency({ expected }) {
   let before = -1;
   const limit = now() + MAX_WAIT_NS;
-  for (let quiet = 0; stamped < expected && quiet < QUIET_POLLS && now() < limit; ) {
+  for (let quiet = 0; stamped < expected && quiet < QUIET_POLLS && now() < limit;) {
     quiet = messages === before ? quiet + 1 : 0;
     before = messages;
     await pause(POLL_MS);

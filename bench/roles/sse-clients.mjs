@@ -15,7 +15,7 @@ let closed = 0;
 async function subscribe({ port, path, greeting }, user) {
   const socket = connect(port, '127.0.0.1');
   socket.write(`GET ${path.replace('USER', user)} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n`);
-  for (let text = ''; !text.includes(greeting); ) {
+  for (let text = ''; !text.includes(greeting);) {
     text += (await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) }))[0];
     if (/^HTTP\/1\.1 [^2]|disconnected/.test(text)) throw new Error(`the stream was refused: ${text}`);
   }

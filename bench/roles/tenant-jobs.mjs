@@ -17,7 +17,7 @@ const jobOf = (job, tenant) => ({ key: tenant, data: { job, tenant, text: TEXT }
 /** Adds each job when it is due, regardless of pending confirmations. */
 async function addHealthy(count, dueAt) {
   const added = [];
-  for (let next = 0; next < count; ) {
+  for (let next = 0; next < count;) {
     await pause(Math.max(0, dueAt(next) - performance.now()));
     const batch = [];
     for (; next < count && dueAt(next) <= performance.now(); next++)

@@ -219,7 +219,7 @@ class Sender {
     const subscription = this.#subscription;
     const chunk = Math.max(1, Math.floor(CHUNK_BYTES / (body.length + 32)));
     // A refused response must be retried even after the end, or the SDK reports it as lost.
-    for (let taken = true; !stopped() || (!taken && !subscription.signal.aborted); ) {
+    for (let taken = true; !stopped() || (!taken && !subscription.signal.aborted);) {
       taken = true;
       for (let left = chunk; left > 0 && taken; left--) taken = subscription.respond(body);
       await (taken ? turn() : subscription.drained());

@@ -39,7 +39,7 @@ export interface Search {
 
 /** Yields the matching messages with a sequence number above `start`, up to `until`. */
 async function* read({ code, find, signal }: Search, start: number, until: number, limit: number) {
-  for (let after = start; after < until; ) {
+  for (let after = start; after < until;) {
     signal.throwIfAborted();
     const { items, next } = await act<{ items: Peeked[]; next?: number }>({
       do: 'peek',

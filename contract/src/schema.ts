@@ -5,8 +5,7 @@ interface SchemaIssue {
 }
 
 export type SchemaResult =
-  | { readonly value: unknown; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: unknown; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** A schema of any library that implements Standard Schema, such as zod, Valibot or ArkType. */
 export interface Schema<Input = unknown, Output = Input> {

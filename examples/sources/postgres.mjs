@@ -38,7 +38,7 @@ async function follow(stream) {
   const timer = setInterval(waker, POLL_MS);
   wakers.add(waker);
   stream.signal.addEventListener('abort', waker);
-  for (let sent; !stream.over; ) {
+  for (let sent; !stream.over;) {
     // Arm the wake-up before the query, so that a change during the query is not missed.
     const woken = new Promise((resolve) => {
       wake = resolve;

@@ -115,7 +115,7 @@ class TableCall implements ProvidedTable {
       while (this.#encoding !== undefined) await this.#encoding.promise;
       if (call < this.#newest) return;
       const rows = new TableRows();
-      for (let next = this.#encodeSlice(items, 0, keyOf, rows); next < items.length && isWanted(); ) {
+      for (let next = this.#encodeSlice(items, 0, keyOf, rows); next < items.length && isWanted();) {
         encoding ??= deferred();
         this.#encoding = encoding;
         await new Promise((onTimer) => this.#subscription.peer.timers.start(new Timer({ onTimer }), 0));

@@ -126,7 +126,7 @@ class Download {
 
   private async *parts({ backup, bytes, node }: Snapshot, progress: TransferProgress): AsyncGenerator<Uint8Array> {
     const requested: Promise<object>[] = [];
-    for (let received = 0, offset = 0; received < bytes; ) {
+    for (let received = 0, offset = 0; received < bytes;) {
       for (; requested.length < READ_AHEAD && offset < bytes; offset += PART_BYTES) {
         const part = this.request({ do: 'readBackup', backup, node, offset, length: PART_BYTES });
         // Ignore later failures, because only the first one is reported.

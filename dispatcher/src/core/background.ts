@@ -35,7 +35,7 @@ class BackgroundWork<Item> implements Resumable {
   resume(until: number): boolean {
     const { clock, items, each } = this;
     try {
-      for (let now = clock.now(); ; ) {
+      for (let now = clock.now(); ;) {
         for (let left = this.stride; left > 0; left--) {
           const { done, value } = items.next();
           if (done === true || each(value) === true) {

@@ -94,7 +94,7 @@ export class AuditOutput {
   private countUnwritten(): number {
     const { unconfirmed } = this;
     let count = 0;
-    for (let bytes = this.output.unwritten; bytes > 0 && count < unconfirmed.length; )
+    for (let bytes = this.output.unwritten; bytes > 0 && count < unconfirmed.length;)
       bytes -= Buffer.byteLength(unconfirmed[unconfirmed.length - ++count]!);
     return count;
   }

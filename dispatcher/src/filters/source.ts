@@ -72,7 +72,7 @@ export function offsetInLiteral({ input, start, end }: ASTNode, index: number): 
   if (prefix !== '') return start + opening.length + index;
   const units = /\\(?:[xX]..|u.{4}|U.{8}|[0-7]{3}|.)|./gsy;
   units.lastIndex = opening.length;
-  for (let left = index; left > 0; ) {
+  for (let left = index; left > 0;) {
     const unit = units.exec(written)?.[0] ?? '';
     // A character above U+FFFF occupies two UTF-16 code units.
     left -= /^\\U(?!0000)/.test(unit) ? 2 : 1;

@@ -106,7 +106,7 @@ export class LabelledMetrics<T> {
       series.delete(name);
     }
     const labelled = [...used].map((name) => [label(this.labelName, name), series.get(name)!] as const);
-    for (let first = 0; first < metrics.length; ) {
+    for (let first = 0; first < metrics.length;) {
       const [name, type, , help] = metrics[first]!;
       const samples: MetricSample[] = [];
       let end = first;

@@ -69,7 +69,7 @@ export class PacedWriter {
   private writeSlice(): void {
     const { socket } = this.response;
     socket?.cork();
-    for (let space = SLICE_BYTES; space > 0 && this.parts.size > 0; ) {
+    for (let space = SLICE_BYTES; space > 0 && this.parts.size > 0;) {
       const part = this.parts.peek()!;
       const slice = part.subarray(this.offset, this.offset + space);
       this.sink.write(slice);

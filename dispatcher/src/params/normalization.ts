@@ -30,7 +30,7 @@ export class Normalization extends Validation {
     });
     // Defaults can make items equal, or select another alternative with further defaults. Repeating until nothing
     // changes makes the result valid and its own normal form, which a relay's upstream dispatcher relies on.
-    for (let value = given; ; ) {
+    for (let value = given; ;) {
       const failure = this.check(rule, value);
       if (failure !== undefined) throw this.error(failure);
       const filled = this.fill([rule], value);

@@ -112,7 +112,7 @@ export class SchemaPattern {
     const last = isBackward ? 0 : text.length;
     let pending: number[] = [];
     let reached: number[] = [];
-    for (let at = text.length - last; ; ) {
+    for (let at = text.length - last; ;) {
       const code = at === last ? -1 : isBackward ? codePointBefore(text, at) : text.codePointAt(at)!;
       const round = ++this.round;
       let steps = 0;

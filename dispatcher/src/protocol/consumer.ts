@@ -86,7 +86,7 @@ export class Consumer implements MemberPort, QueueReader, Contender {
       return;
     }
     // Divide the messages at each gap.
-    for (let from = start; from < end; ) {
+    for (let from = start; from < end;) {
       const first = readU53(bytes, from + OFFSET.sequence);
       this.passGaps(first);
       const max = this.gaps!.next - first + 1;

@@ -72,7 +72,7 @@ export class LargeRanges extends Ranges {
 
   private removeFrom(from: number, first: number, last: number): void {
     const { blocks } = this;
-    for (let index = from; index < blocks.length && blocks[index]!.head()!.first <= last; ) {
+    for (let index = from; index < blocks.length && blocks[index]!.head()!.first <= last;) {
       const block = blocks[index]!;
       this.size -= block.size;
       block.remove(first, last);

@@ -75,7 +75,7 @@ export class RecordedGaps {
   /** @throws TrunklineError STORE_DAMAGED if the record is malformed. */
   restore(bytes: Uint8Array): void {
     const reader = new RecordReader(bytes);
-    for (let after = 0; !reader.done && (this.gaps.at(-1)?.after ?? -1) < this.queue.last; ) {
+    for (let after = 0; !reader.done && (this.gaps.at(-1)?.after ?? -1) < this.queue.last;) {
       after += reader.integer();
       // A crash can lose the messages that precede a stored gap.
       this.gaps.push({ after: Math.min(after, this.queue.last), number: ++this.losses });

@@ -26,14 +26,14 @@ export class RunList<Run extends Range> implements Iterable<Run> {
       this.index = blocks[block]!.length;
       return undefined;
     }
-    for (let low = 0; low < block; ) {
+    for (let low = 0; low < block;) {
       const middle = (low + block) >>> 1;
       if (endOf(blocks[middle]!) < sequence) low = middle + 1;
       else block = middle;
     }
     const runs = blocks[block]!;
     let index = runs.length - 1;
-    for (let low = 0; low < index; ) {
+    for (let low = 0; low < index;) {
       const middle = (low + index) >>> 1;
       if (runs[middle]!.last < sequence) low = middle + 1;
       else index = middle;

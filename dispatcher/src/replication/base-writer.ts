@@ -69,7 +69,7 @@ export async function purgeUnsealed(host: BaseHost): Promise<void> {
 /** Returns the CRC-32 of the file. */
 async function writePieces(host: BaseHost, snapshot: StoreSnapshot): Promise<number> {
   let sum = 0;
-  for (let at = 0; at < snapshot.bytes; ) {
+  for (let at = 0; at < snapshot.bytes;) {
     const piece = Buffer.from(await snapshot.read(at, entrySize(host.log) - HEADER_BYTES), 'base64');
     await host.turns.run(() => host.append(Kind.PIECE, piece));
     host.space.pieceWritten(piece.length);
@@ -82,7 +82,7 @@ async function writePieces(host: BaseHost, snapshot: StoreSnapshot): Promise<num
 /** Reads all chunks, which checks their checksums. A base with a corrupt page must not replace intact entries. */
 async function verify(host: BaseHost): Promise<void> {
   for (const [queue, end] of [...host.ends]) {
-    for (let next = 1; next <= end; ) {
+    for (let next = 1; next <= end;) {
       try {
         next = ((await host.read(queue, next, READ_BYTES)).at(-1)?.last ?? end) + 1;
       } catch (error) {

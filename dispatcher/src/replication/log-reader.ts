@@ -13,7 +13,7 @@ const SMALL_ENTRY = 4096;
 /** Yields the matching entries from `sequence` on, in order, until a read finds none. */
 async function* readEntries(log: ReplicationLog, sequence: number, filter: TopicFilter): AsyncGenerator<Entry> {
   let next = sequence;
-  for (let reads = 1; ; ) {
+  for (let reads = 1; ;) {
     const start = next;
     const found = await Promise.all(Array.from({ length: reads }, (_, index) => log.from(start + index, filter)));
     let [count, bytes] = [0, 0];

@@ -153,7 +153,7 @@ export class LogStore implements HomeStore, BaseHost {
   private async write({ bytes, resolve }: PendingCommit): Promise<void> {
     const commit = decodeCommit(bytes);
     this.queueEnds.accept(commit);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + entrySize(this.log) - HEADER_BYTES);
       at += part.length;
       await this.append(at < bytes.length ? Kind.PART : Kind.COMMIT, part);

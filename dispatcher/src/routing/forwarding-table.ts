@@ -80,7 +80,7 @@ function buildSegments(services: readonly ServiceDefinition[]): [Float64Array, (
   const free = (piece: number): number => {
     let root = piece;
     while (next[root] !== root) root = next[root] as number;
-    for (let walk = piece; next[walk] !== root; ) {
+    for (let walk = piece; next[walk] !== root;) {
       const after = next[walk] as number;
       next[walk] = root;
       walk = after;

@@ -23,7 +23,7 @@ export function readRanges(
   };
   if (add(read(from, Number.MAX_SAFE_INTEGER)) === undefined) return chunks;
   for (const { first, last } of only) {
-    for (let next = first; next <= last && size < maxBytes; ) {
+    for (let next = first; next <= last && size < maxBytes;) {
       try {
         next = ((found.rangeOf(next) ?? add(read(next, last)))?.last ?? last) + 1;
       } catch (error) {

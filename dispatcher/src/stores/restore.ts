@@ -82,7 +82,7 @@ async function readThrough(
   let messages = 0;
   let bytes = 0;
   for (const { queue, first, last } of contents.queues) {
-    for (let next = first; next <= last; ) {
+    for (let next = first; next <= last;) {
       signal.throwIfAborted();
       try {
         const chunks = await store.read(queue, next, READ_BYTES);

@@ -33,7 +33,7 @@ export function applyDelta(
   /** Returns the character that ended the last number. */
   const command = () => String.fromCharCode(delta[at - 1] ?? 0);
   const number = (): number => {
-    for (let value = 0; ; ) {
+    for (let value = 0; ;) {
       at++;
       const digit = DIGITS.indexOf(command());
       if (digit < 0) return value;
@@ -43,7 +43,7 @@ export function applyDelta(
   const length = offset + number();
   if (command() !== '\n' || length > maxBytes) return undefined;
   const target = new Uint8Array(length);
-  for (let filled = offset; ; ) {
+  for (let filled = offset; ;) {
     const count = number();
     let part: Uint8Array;
     if (command() === ';') return filled === length && count === checksum(target.subarray(offset)) ? target : undefined;
@@ -117,7 +117,7 @@ export function createDelta(base: Uint8Array, target: Uint8Array): Uint8Array | 
   let written = 0;
   // Most changes leave the rest of a value in place, so try the distance of the previous match before the index.
   let distance = 0;
-  for (let at = 0; at + BLOCK <= target.length; ) {
+  for (let at = 0; at + BLOCK <= target.length;) {
     let from = at + distance;
     let length = base[from] === target[at] ? matchLength(old, from, now, at) : 0;
     if (length < BLOCK) {

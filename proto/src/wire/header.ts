@@ -247,15 +247,7 @@ export function writeResponseHeader(view: DataView, at: number, length: number, 
  * @internal
  */
 export type HeaderFault =
-  | 'short'
-  | 'length'
-  | 'tooLarge'
-  | 'version'
-  | 'type'
-  | 'headerLength'
-  | 'sequence'
-  | 'meta'
-  | 'reserved';
+  'short' | 'length' | 'tooLarge' | 'version' | 'type' | 'headerLength' | 'sequence' | 'meta' | 'reserved';
 
 /**
  * Validates the untrusted header at offset `at` and returns the first fault, if any.
@@ -289,7 +281,7 @@ export function headerFault(bytes: Uint8Array, at: number, end: number, maxMessa
 export function hasGoodHeaders(batch: Uint8Array, maxMessage: number): boolean {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
   const end = batch.length;
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     if (end - at < HEADER_BYTES) return false;
     const length = view.getUint32(at, true);
     if (length > end - at || length > maxMessage) return false;

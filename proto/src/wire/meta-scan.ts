@@ -29,7 +29,7 @@ export class MetaScan {
     this.keyEnd = 0;
     this.tagText = undefined;
     this.keyText = undefined;
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const field = bytes[at]!;
       const length = at + 1 < end ? bytes[at + 1]! : 128;
       const from = at + 2;

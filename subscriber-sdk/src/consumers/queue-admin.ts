@@ -283,7 +283,7 @@ export class QueueAdmin {
   /** Lists all queues with their consumer groups. */
   async list(): Promise<readonly QueueInfo[]> {
     const queues: QueueInfo[] = [];
-    for (let after: number | undefined = 0; after !== undefined; ) {
+    for (let after: number | undefined = 0; after !== undefined;) {
       const page: { items: QueueInfo[]; next?: number } = await this.call({ show: 'queues', after });
       queues.push(...page.items);
       after = page.next;

@@ -108,7 +108,7 @@ export async function killOverAmqp(rounds: number): Promise<string> {
       Object.entries(BINDINGS).flatMap(([queue, pattern]) =>
         ledger.missing(queue, (body) => pattern !== 'p0' || body.startsWith('p0.')),
       );
-    for (let left = missing().length; left > 0; ) {
+    for (let left = missing().length; left > 0;) {
       const before = left;
       const progresses = () => {
         left = missing().length;

@@ -90,7 +90,7 @@ export async function assertSteadyPage(t: TestContext, seconds: number): Promise
   // Warm up for one round, so that every page has been loaded once.
   await round();
   const before = await page.held();
-  for (const end = (await now()) + seconds; (await now()) < end; ) await round();
+  for (const end = (await now()) + seconds; (await now()) < end;) await round();
   const after = await page.held();
   const report = JSON.stringify({ seconds, before, after });
   t.diagnostic(report);

@@ -55,7 +55,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
     const keyOf = ({ params, node }: Row) => `${params} ${node}`;
     for (const sort of ['', 'params', '-params', '-messagesIn']) {
       const rows: Row[] = [];
-      for (let after: unknown = 0; after !== undefined; ) {
+      for (let after: unknown = 0; after !== undefined;) {
         const page = await [a, b, c][rows.length % 3]!.query<Page>({ show: 'streams', sort, after, limit: 5 });
         assert.equal(page.total, 36);
         rows.push(...page.items);

@@ -140,7 +140,7 @@ test('a full store is reported without further publishes, until it has space aga
   t.after(() => publisher.close());
   await assert.rejects(publisher.publish(4001, new Uint8Array(500_000)), { code: 'STORE_FULL' });
   // Sample for longer than the committer's retry interval and the time for which a failed commit alone is reported.
-  for (const end = performance.now() + 3000; performance.now() < end; )
+  for (const end = performance.now() + 3000; performance.now() < end;)
     assert.deepEqual(await reports(), [true, true, true]);
   limit('unlimited');
   await until(async () => !(await reports()).includes(true), 'the store is reported as healthy');

@@ -384,7 +384,7 @@ export class ClusterSimulation {
   async run(): Promise<number> {
     const { world } = this;
     await this.converge();
-    for (const end = world.now + FAULTS_MS; world.now < end; ) {
+    for (const end = world.now + FAULTS_MS; world.now < end;) {
       this.breakSomething();
       await world.run(world.now + world.dice.between(100, LEASE));
     }

@@ -163,7 +163,7 @@ export class RelaySimulation {
       }
     };
     await world.run(world.now + 2000);
-    for (const end = world.now + FAULTS_MS; world.now < end; ) {
+    for (const end = world.now + FAULTS_MS; world.now < end;) {
       this.breakSomething();
       await world.run(world.now + world.dice.between(200, 3000));
     }

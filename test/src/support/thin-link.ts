@@ -42,7 +42,7 @@ export class Wire {
     const share = Math.ceil((this.rate * TICK_MS) / 1000 / this.flows.size);
     for (const flow of this.flows) {
       const { from, to, chunks } = flow;
-      for (let room = share; room > 0 && chunks.length > 0; ) {
+      for (let room = share; room > 0 && chunks.length > 0;) {
         const part = chunks[0]!.subarray(0, Math.min(room, chunks[0]!.length));
         if (part.length === chunks[0]!.length) chunks.shift();
         else chunks[0] = chunks[0]!.subarray(part.length);

@@ -125,7 +125,7 @@ export class PasswordChecker {
 
   private async run(): Promise<void> {
     this.running = true;
-    for (let isWrong = false; this.waiting.size > 0; ) {
+    for (let isWrong = false; this.waiting.size > 0;) {
       const check = this.next(isWrong);
       this.dequeue(check);
       const start = performance.now();

@@ -38,6 +38,6 @@ export async function reloadNodes(
   const nodes = [...results, await resultOf(cluster!.self)].sort((a, b) => (a.node < b.node ? -1 : 1));
   if (isDryRun) return { nodes, ...contact };
   const differing = () => cluster!.nodes().flatMap(({ node, differs }) => (differs ? node : []));
-  for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end; ) await sleep(timers, POLL);
+  for (const end = core.now() + LEASES_WITHIN; differing().length > 0 && core.now() < end;) await sleep(timers, POLL);
   return { nodes, differing: differing(), ...contact };
 }

@@ -36,7 +36,7 @@ export class TopRows {
 
   private siftUp(from: number): void {
     const { heap } = this;
-    for (let at = from; at > 0; ) {
+    for (let at = from; at > 0;) {
       const parent = (at - 1) >> 1;
       if (this.compare(heap[at]!, heap[parent]!) <= 0) return;
       this.swap(at, parent);
@@ -46,7 +46,7 @@ export class TopRows {
 
   private siftDown(from: number): void {
     const { heap } = this;
-    for (let at = from; ; ) {
+    for (let at = from; ;) {
       const child = 2 * at + 1;
       let last = at;
       if (child < heap.length && this.compare(heap[child]!, heap[last]!) > 0) last = child;
@@ -122,7 +122,7 @@ function* quickselect(
     rows[a] = rows[b]!;
     rows[b] = row;
   };
-  for (let first = low, end = rows.length; end - first > 1; ) {
+  for (let first = low, end = rows.length; end - first > 1;) {
     const last = end - 1;
     swap(first + Math.floor(random.next() * (end - first)), last);
     const pivot = rows[last]!;

@@ -138,7 +138,7 @@ export function isWholeHeader(bytes: Uint8Array, start: number, end: number): bo
   if ((flags & UNKNOWN_FLAGS) !== 0) return false;
   let at = start + CONTENT.properties;
   // The properties appear in the order of their flags, from the highest bit down.
-  for (let left = flags; left !== 0; ) {
+  for (let left = flags; left !== 0;) {
     const flag = 1 << (31 - Math.clz32(left));
     left ^= flag;
     if (at >= end) return false;

@@ -126,7 +126,7 @@ export class Unacknowledged {
   /** Settles the unacknowledged deliveries among the first `end` deliveries of a range. */
   private settleUntil(run: DeliveryRun, end: number, sink: SettledSink): void {
     const { origin, tag, first, settled } = run;
-    for (let at = run.from; at < end; ) {
+    for (let at = run.from; at < end;) {
       if (settled?.[at] === 1) {
         at++;
         continue;

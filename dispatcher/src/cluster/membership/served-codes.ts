@@ -104,7 +104,7 @@ export function joinedRanges(ranges: readonly ServedRange[]): number[] {
 /** Returns the parts of `ranges` that lie inside `bounds`. */
 export function* within(ranges: Iterable<ServedRange>, bounds: readonly ServedRange[]): Generator<ServedRange> {
   const [own, outer] = [joinedRanges([...ranges]), joinedRanges(bounds)];
-  for (let at = 0, outerAt = 0; at < own.length && outerAt < outer.length; ) {
+  for (let at = 0, outerAt = 0; at < own.length && outerAt < outer.length;) {
     const from = Math.max(own[at]!, outer[outerAt]!);
     const to = Math.min(own[at + 1]!, outer[outerAt + 1]!);
     if (from <= to) yield { from, to };

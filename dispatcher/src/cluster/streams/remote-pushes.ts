@@ -271,7 +271,7 @@ export class RemotePushes implements PushRouter {
       throw new TrunklineError('NOT_PROVIDED', message, { retryable: true });
     }
     const events: PushedEvent[] = [];
-    for (let at = 8; at < request.length; ) {
+    for (let at = 8; at < request.length;) {
       const start = at + 4 + readU32(request, at);
       const params = paramsKey(request.subarray(at + 4, start));
       at = start + readU32(request, start);

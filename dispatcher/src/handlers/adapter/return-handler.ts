@@ -97,7 +97,7 @@ class Adapter implements HostedDelivery {
   }
 
   deliver(buffer: Uint8Array, start: number, end: number): void {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = at + readU32(buffer, at);
       const message = new LazyMessage(buffer, at, next);
       this.current = message;

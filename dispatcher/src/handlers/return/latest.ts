@@ -47,7 +47,7 @@ class Latest implements LaneDelivery {
 
   deliver(buffer: Uint8Array, start: number, end: number): void {
     const now = this.lane.now();
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = at + readU32(buffer, at);
       this.take(messageKey(buffer, at), buffer, at, next, now);
       at = next;

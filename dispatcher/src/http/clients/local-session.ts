@@ -203,7 +203,7 @@ export class LocalSession {
   /** Handles a batch from the dispatcher. */
   receive(batch: Uint8Array): void {
     try {
-      for (let at = 0; at < batch.length && this.closedBy === undefined; ) at = this.dispatch(batch, at);
+      for (let at = 0; at < batch.length && this.closedBy === undefined;) at = this.dispatch(batch, at);
     } catch (error) {
       reportFault(this.dispatcher.core.context.onFault, error);
       this.close(new TrunklineError('STATE_INVALID', 'internal error: see the dispatcher log for details'));

@@ -265,7 +265,7 @@ export class StreamResponse implements SessionListener {
   }
 
   data(batch: Uint8Array, start: number, end: number): void {
-    for (let at = start; at < end && !this.isGone; ) {
+    for (let at = start; at < end && !this.isGone;) {
       const flags = batch[at + OFFSET.flags]! & SNAPSHOT_FLAGS;
       const sequence = readU53(batch, at + OFFSET.sequence);
       if (flags === Flag.SNAPSHOT || (flags === 0 && sequence > this.floor)) {

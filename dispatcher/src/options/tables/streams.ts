@@ -21,10 +21,7 @@ import { builtInReturnHandlers, builtInSendHandlers, replaceableSendHandlers } f
 
 /** Which responses a stream retains for late subscribers (protocol rule 9). */
 export type Keep =
-  | { mode: 'none' }
-  | { mode: 'last' }
-  | { mode: 'lastPerKey'; max: number }
-  | { mode: 'ring'; size: number };
+  { mode: 'none' } | { mode: 'last' } | { mode: 'lastPerKey'; max: number } | { mode: 'ring'; size: number };
 
 /** The policy that applies when a subscriber's outbox is full (PROTOCOL.md §6). */
 export type Overflow = 'dropOldest' | 'latest' | 'disconnect' | 'block';

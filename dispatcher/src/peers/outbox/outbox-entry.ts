@@ -189,7 +189,7 @@ function lastSequence(buffer: Uint8Array, start: number, end: number): number {
  * @param slabs Buffer pool for droppable entries, passed while the subscriber is stalled.
  */
 export function compactEntries(entries: readonly OutboxEntry[], from: number, memory: Allocator, slabs?: Slabs): void {
-  for (let first = from; first < entries.length; ) {
+  for (let first = from; first < entries.length;) {
     const { buffer, member, count } = entries[first]!;
     const { overflow } = member;
     let next = first + 1;
@@ -220,7 +220,7 @@ export function compactEntries(entries: readonly OutboxEntry[], from: number, me
 function copyOut(entries: readonly OutboxEntry[], first: number, next: number, target: Uint8Array, slab?: Slab): void {
   const { buffer } = entries[first]!;
   let at = slab?.used ?? 0;
-  for (let index = first; index < next; ) {
+  for (let index = first; index < next;) {
     const { start } = entries[index]!;
     let end = start;
     for (; index < next && entries[index]!.start === end; index++) {

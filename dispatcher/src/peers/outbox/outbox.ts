@@ -162,7 +162,7 @@ export class Outbox extends EntryQueue implements SnapshotOutbox, SkippingOutbox
    * Delivers a large batch message by message. A message above the peer's size limit is skipped and reported as missed.
    */
   private deliverFitting(member: Recipient, buffer: Uint8Array, start: number, end: number): void {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = at + readU32(buffer, at);
       if (next - at <= this.session.peerMaxMessage) this.deliver(member, buffer, at, next, 1);
       else this.miss(member, buffer, at, next, 1);

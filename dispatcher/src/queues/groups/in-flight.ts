@@ -245,7 +245,7 @@ export class InFlight {
   private takeBegun(first: number, last: number, received: number): DeliveredRun[] {
     const taken: DeliveredRun[] = [];
     const { begun } = this;
-    for (let run = begun.seek(first); run !== undefined && run.first <= last; ) {
+    for (let run = begun.seek(first); run !== undefined && run.first <= last;) {
       const from = Math.max(first, run.first);
       const to = Math.min(last, run.last, run.first + received - run.number);
       if (to < from) {

@@ -183,7 +183,7 @@ export class MessagePage {
     const writer = pageWriter.reset().integer(1).integer(offset);
     let last = 0;
     let empty = true;
-    for (let at = offset; at < PAGE_MESSAGES; ) {
+    for (let at = offset; at < PAGE_MESSAGES;) {
       const state = this.storedState(at);
       const count = state === State.SETTLED ? 0 : this.countOf(at);
       const due = state === State.DELAYED || state === (State.DELAYED | FRESH) ? this.dueOf(at) : 0;
@@ -237,7 +237,7 @@ export class MessagePage {
     const reader = new RecordReader(bytes);
     reader.integer();
     let last = 0;
-    for (let at = reader.integer(); !reader.done; ) {
+    for (let at = reader.integer(); !reader.done;) {
       const length = reader.integer();
       const kind = reader.integer();
       const count = kind & HAS_COUNT ? reader.integer() : 0;

@@ -156,7 +156,7 @@ export class MessageStates {
   /** Counts the messages in a range that the consumer group has not finished with. */
   countOpen(first: number, last: number): number {
     let count = 0;
-    for (let next = Math.max(first, this.position + 1); next <= last; ) {
+    for (let next = Math.max(first, this.position + 1); next <= last;) {
       const index = pageOf(next);
       const end = Math.min(last, this.endOf(index));
       const page = this.pageAt(index);
@@ -171,7 +171,7 @@ export class MessageStates {
 
   /** Returns the first message in a range that the consumer group has not finished with. */
   firstUnfinished(first: number, last: number): number | undefined {
-    for (let next = Math.max(first, this.position + 1); next <= last; ) {
+    for (let next = Math.max(first, this.position + 1); next <= last;) {
       const index = pageOf(next);
       const offset = this.pageAt(index)?.firstOpen(next % PAGE_MESSAGES) ?? next % PAGE_MESSAGES;
       const sequence = index * PAGE_MESSAGES + offset;
@@ -187,7 +187,7 @@ export class MessageStates {
     const add = (from: number, to: number) =>
       found.push({ first: found.at(-1)?.last === from - 1 ? found.pop()!.first : from, last: to });
     if (first <= Math.min(last, this.position)) add(first, Math.min(last, this.position));
-    for (let next = Math.max(first, this.position + 1); next <= last; ) {
+    for (let next = Math.max(first, this.position + 1); next <= last;) {
       const index = pageOf(next);
       const end = Math.min(last, this.endOf(index));
       const page = this.pageAt(index);
@@ -266,7 +266,7 @@ export class MessageStates {
   }
 
   private settlePages(first: number, last: number, existing: boolean): void {
-    for (let next = first; next <= last; ) {
+    for (let next = first; next <= last;) {
       const index = pageOf(next);
       const end = Math.min(last, this.endOf(index));
       const page = existing ? this.pages.get(index) : this.pageFor(next);

@@ -67,7 +67,7 @@ export class ReadyBytes {
 
   private sizeOfRange(first: number, last: number): number {
     let bytes = 0;
-    for (let next = first; next <= last; ) {
+    for (let next = first; next <= last;) {
       const end = (pageOf(next) + 1) * PAGE_MESSAGES - 1;
       if (next % PAGE_MESSAGES === 0 && Math.min(end, this.known) <= last) {
         bytes += this.pages.get(pageOf(next))?.sum ?? 0;

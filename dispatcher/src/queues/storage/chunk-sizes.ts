@@ -201,7 +201,7 @@ export class ChunkSizes {
     let previous: SizedPart | undefined;
     for (const chunk of chunks) {
       // A cached chunk can span several ranges, because the store may have cut it.
-      for (let next = Math.max(chunk.first, floor + 1); next <= chunk.last; ) {
+      for (let next = Math.max(chunk.first, floor + 1); next <= chunk.last;) {
         const index = this.find(next);
         const part = this.parts[index];
         if (part === undefined) return;

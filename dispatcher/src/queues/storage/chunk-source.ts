@@ -105,7 +105,7 @@ export class ChunkSource {
    */
   async loadOldest(from = 0, window?: ReadWindow): Promise<CachedChunk | undefined> {
     const { queue } = this;
-    for (let next = queue.firstFrom(Math.max(from, queue.floor + 1)); next <= queue.last; ) {
+    for (let next = queue.firstFrom(Math.max(from, queue.floor + 1)); next <= queue.last;) {
       try {
         if (window !== undefined) return await window.next(next);
         return this.find(next) ?? (await this.read(next, 1))[0];

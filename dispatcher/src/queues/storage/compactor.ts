@@ -128,7 +128,7 @@ export class Compactor {
       head.worthFrom = queue.floor + 1;
     }
     this.isReading = true;
-    for (let reads = 0; reads < STEP_READS && due.size > 0 && !this.isStopped; ) {
+    for (let reads = 0; reads < STEP_READS && due.size > 0 && !this.isStopped;) {
       const sequence = due.head()!.first;
       due.remove(sequence, Math.max(sequence, queue.floor, queue.firstFrom(sequence) - 1));
       if (!this.isLive(sequence)) continue;

@@ -25,7 +25,7 @@ export class ReadWindow implements CacheHolder {
   find(sequence: number): CachedChunk | undefined {
     const { chunks } = this;
     let low = 0;
-    for (let high = chunks.length; low < high; ) {
+    for (let high = chunks.length; low < high;) {
       const middle = (low + high) >>> 1;
       if (chunks[middle]!.last < sequence) low = middle + 1;
       else high = middle;

@@ -96,7 +96,7 @@ export class RemovedMessages extends LargeRanges {
   restore(page: number, record: Uint8Array): void {
     const reader = new RecordReader(record);
     reader.integer();
-    for (let end = page * PAGE_MESSAGES; !reader.done; ) {
+    for (let end = page * PAGE_MESSAGES; !reader.done;) {
       const first = end + reader.integer();
       end = first + reader.integer();
       if (!Number.isSafeInteger(end))

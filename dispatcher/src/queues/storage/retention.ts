@@ -218,7 +218,7 @@ export class Retention {
     const next = Math.max(this.checkedUpTo, queue.floor) + 1;
     if (young !== undefined && young.sequence <= next && queue.time() < young.stored + this.ageLimit) return;
     this.window ??= new ReadWindow(queue);
-    for (let checked = 0; ; ) {
+    for (let checked = 0; ;) {
       const chunk = await queue.chunks.loadOldest(this.checkedUpTo + 1, this.window);
       if (chunk === undefined || queue.closed || this.ageLimit === 0 || !this.dropOld(chunk)) return;
       checked += chunk.last - chunk.first + 1;

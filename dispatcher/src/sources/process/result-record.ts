@@ -74,7 +74,7 @@ export class ResultRecord {
     this.entries.clear();
     this.bytes = HEADER_BYTES;
     let times = Buffer.alloc(0);
-    for (let rest = Buffer.from(data, 'base64url'); rest.length >= HEADER_BYTES; ) {
+    for (let rest = Buffer.from(data, 'base64url'); rest.length >= HEADER_BYTES;) {
       const name = rest.toString('hex', 0, NAME_BYTES);
       const bytes = rest.subarray(0, HEADER_BYTES + rest.readUInt32BE(NAME_BYTES));
       const at = this.entries.size * TIME_BYTES;

@@ -36,7 +36,7 @@ export class PinnedFile {
     if (pin === undefined) throw this.ended;
     const wanted = Math.max(0, Math.min(length, pin.bytes - offset));
     if (pin.buffer.length < wanted) pin.buffer = Buffer.alloc(wanted);
-    for (let at = 0; at < wanted; ) {
+    for (let at = 0; at < wanted;) {
       const count = readSync(this.descriptor!, pin.buffer, at, wanted - at, offset + at);
       if (count === 0) throw new TrunklineError('STORE_DAMAGED', `${this.path} was truncated during the backup`);
       at += count;

@@ -84,7 +84,7 @@ export function unpackRecords(batches: readonly Uint8Array[]): { records: Packed
   for (const { buffer, byteOffset, byteLength } of batches) {
     const batch = Buffer.from(buffer, byteOffset, byteLength);
     const offsets: number[] = [];
-    for (let at = 0; at < byteLength; ) {
+    for (let at = 0; at < byteLength;) {
       const keyAt = at + HEAD;
       const valueAt = keyAt + hexAt(batch, at);
       const end = valueAt + hexAt(batch, at + DIGITS);

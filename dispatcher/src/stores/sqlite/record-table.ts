@@ -50,7 +50,7 @@ export class RecordTable {
     const batches: Uint8Array[] = [];
     let no = 0;
     let missing = readValue(this.database, 'SELECT count(*) FROM records NOT INDEXED') as number;
-    for (let after = 0n; missing > 0; ) {
+    for (let after = 0n; missing > 0;) {
       const row = select.get(after) as BatchRow;
       // Fewer records were found than the table contains, which indicates a corrupt row ID.
       if (row.count === 0n) throw new TrunklineError('STORE_DAMAGED', `${missing} metadata records cannot be read`);

@@ -260,7 +260,7 @@ export class Segment implements Place {
     const end = this.end ?? this.damage?.last ?? 0;
     let size = 0;
     try {
-      for (let next = Math.max(from, this.base + 1); next <= end; ) {
+      for (let next = Math.max(from, this.base + 1); next <= end;) {
         const room = chunks.length === 0 ? MAX : maxBytes - size;
         const chunk = this.intactChunk(next, room) ?? this.nextChunk(next, upTo, room);
         if (chunk === undefined) break;

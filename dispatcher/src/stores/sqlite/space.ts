@@ -156,7 +156,7 @@ export class DiskSpace {
     try {
       file = openSync(this.reserve, 'w');
       const zeros = Buffer.alloc(Math.min(MIB, this.reserveBytes));
-      for (let left = this.reserveBytes; left > 0; ) left -= writeSync(file, zeros, 0, Math.min(left, zeros.length));
+      for (let left = this.reserveBytes; left > 0;) left -= writeSync(file, zeros, 0, Math.min(left, zeros.length));
       fsyncSync(file);
       return true;
     } catch {

@@ -117,7 +117,7 @@ function takeRequest(): StoreRequest {
  * arrive, and continuously while idle.
  */
 async function serve(): Promise<void> {
-  for (let period = STEP_EVERY; ; ) {
+  for (let period = STEP_EVERY; ;) {
     const commitsBefore = commits;
     const stepAt = performance.now() + period;
     for (let left = period; left > 0; left = stepAt - performance.now()) {

@@ -191,7 +191,7 @@ function deliverEach(core: Core, touched: readonly SpecialLane[], buffer: Uint8A
   let left = bytes;
   let target: Uint8Array = NOTHING;
   let at = 0;
-  for (let index = 0; index < touched.length; ) {
+  for (let index = 0; index < touched.length;) {
     const start = touched[index]!.firstHit;
     let end = start + touched[index]!.hitBytes;
     let next = index + 1;

@@ -118,7 +118,7 @@ export class LastPerKeyHistory extends History {
     replaced?: Replaced,
   ): number {
     let forgotten = 0;
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = at + readU32(buffer, at);
       forgotten += this.put(messageKey(buffer, at), buffer.slice(at, next), maxBytes, replaced);
       at = next;

@@ -53,7 +53,7 @@ export class RingHistory extends History implements Ring {
 
   /** Ignores a memory shortage, in which the budget takes the growth from the largest ring. */
   protected override retain(buffer: Uint8Array, start: number, end: number): number {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = at + readU32(buffer, at);
       this.append(buffer.slice(at, next));
       if (next - at > MAX_ON_HEAP) this.offHeap++;

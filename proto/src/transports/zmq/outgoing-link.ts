@@ -215,7 +215,7 @@ export class ZmqOutgoingLink implements Dialled {
     // Send an empty message, because sending wakes a pending `receive` call on the same socket. The connection is down,
     // so the message never reaches the peer.
     if (!this.#settings.polled) socket.send('').then(undefined, () => {});
-    for (let quiet = 0; quiet < 2 && this.#socket === socket; ) {
+    for (let quiet = 0; quiet < 2 && this.#socket === socket;) {
       await nextTurn();
       quiet = this.#settings.polled || this.#receiver?.waiting ? quiet + 1 : 0;
     }

@@ -112,7 +112,7 @@ export function readyFault(command: ZmtpCommand | undefined): string | undefined
  */
 function socketType(properties: Buffer): string | undefined {
   let type = '';
-  for (let at = 0; at < properties.length; ) {
+  for (let at = 0; at < properties.length;) {
     const nameEnd = at + 1 + properties[at]!;
     if (nameEnd + 4 > properties.length) return undefined;
     const end = nameEnd + 4 + properties.readUInt32BE(nameEnd);

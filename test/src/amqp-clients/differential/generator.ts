@@ -101,7 +101,7 @@ class Generator {
     for (const exchange of EXCHANGES) this.declareExchange(exchange);
     for (let count = 0; count < 6; count++) this.bind();
     const weighted = this.actions.flatMap(([weight, act]) => Array.from({ length: weight }, () => act));
-    for (const end = steps.length + length; steps.length < end; ) {
+    for (const end = steps.length + length; steps.length < end;) {
       if (dice.chance(0.4)) this.channel = dice.between(1, FIRST_CONNECTION + 1);
       dice.pick(weighted)();
       if (this.transactional.has(this.channel) && dice.chance(0.4))

@@ -109,7 +109,7 @@ class Session {
   }
 
   private async stableOutcome(): Promise<Outcome> {
-    for (let before = await this.observe(); ; ) {
+    for (let before = await this.observe(); ;) {
       await pause(this.options.patience);
       const outcome = await this.observe();
       if (isDeepStrictEqual(outcome, before)) return outcome;

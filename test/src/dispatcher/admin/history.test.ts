@@ -77,7 +77,7 @@ test('idle queues count in the totals, with or without a history of their own', 
   const publisher = await system.provider();
   const round = async (targets: number[]) => {
     await settled(system, Promise.all(targets.map((code) => publisher.publish(code, 'x'))));
-    for (const before = samples.length; samples.length === before; ) await system.advance(100);
+    for (const before = samples.length; samples.length === before;) await system.advance(100);
     const { backlog, published } = samples.at(-1)!;
     return [backlog, published! > 0];
   };

@@ -20,7 +20,7 @@ const idOf = ({ params }: Row): number => (JSON.parse(params) as { id: number })
 /** Reads all pages of the streams list, calling `between` after each page. */
 async function readPages(made: MemoryDispatcher, question: object, between: () => Promise<void>): Promise<number[]> {
   const ids: number[] = [];
-  for (let after: string | number | undefined = 0; after !== undefined; ) {
+  for (let after: string | number | undefined = 0; after !== undefined;) {
     const page: Answer = await ask(made, { show: 'streams', limit: 10, ...question, after });
     ids.push(...page.items.map(idOf));
     after = page.next;

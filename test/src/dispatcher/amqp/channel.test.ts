@@ -85,7 +85,7 @@ test('allows frames of other channels between the frames of a message', async (c
   await client.expect('channel.open-ok');
   const cut = (bytes: Buffer) => {
     const frames = [];
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + 8 + bytes.readUInt32BE(at + 3);
       frames.push(bytes.subarray(at, end));
       at = end;

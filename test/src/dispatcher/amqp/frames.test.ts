@@ -97,7 +97,7 @@ test('decoding a malformed stream gives the same frames or FRAME_ERROR wherever 
       const decoder = new FrameDecoder(frames, 64);
       let error = '';
       try {
-        for (let at = 0; at < stream.length; ) {
+        for (let at = 0; at < stream.length;) {
           const next = Math.min(stream.length, at + 1 + below(random, 30));
           decoder.read(stream.subarray(at, next));
           at = next;

@@ -68,7 +68,7 @@ class ModelLink {
   }
 
   run(ms: number): void {
-    for (const end = this.now + ms; this.now < end; ) {
+    for (const end = this.now + ms; this.now < end;) {
       this.now += STEP;
       const share = (this.rate * STEP) / this.flows.size;
       for (const post of this.flows) {

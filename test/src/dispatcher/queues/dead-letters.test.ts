@@ -16,7 +16,7 @@ interface FoundDeadLetter {
 async function deadLetters(world: MemoryQueueEngine): Promise<FoundDeadLetter[]> {
   const found: FoundDeadLetter[] = [];
   const { second } = world;
-  for (let next = second.floor + 1; next <= second.last; ) {
+  for (let next = second.floor + 1; next <= second.last;) {
     const loading = second.chunks.load(next);
     await world.settle();
     const chunk = (await loading)!;

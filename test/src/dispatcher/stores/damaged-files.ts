@@ -78,7 +78,7 @@ export function corruptAfter(file: string, text: string, distance: number): void
 export async function salvage(store: Store, queue: number): Promise<{ chunks: Chunk[]; damages: Damage[] }> {
   const chunks: Chunk[] = [];
   const damages: Damage[] = [];
-  for (let next = 1; ; ) {
+  for (let next = 1; ;) {
     try {
       const found = await store.read(queue, next, 64 * 1024);
       if (found.length === 0) break;

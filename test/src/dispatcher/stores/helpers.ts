@@ -32,7 +32,7 @@ export const rejects = (promise: Promise<unknown>, code: ErrorCode, message = /.
 /** Reads a queue to its end, `window` bytes at a time. */
 export async function readAll(store: Store, queue: number, from = 1, window = 64 * 1024): Promise<Chunk[]> {
   const all: Chunk[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const chunks = await store.read(queue, next, window);
     if (chunks.length === 0) return all;
     all.push(...chunks);

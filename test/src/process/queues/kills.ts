@@ -85,7 +85,7 @@ export async function killIn(
     const [queue] = await client.queues.list();
     return queue!.groups.reduce((sum, { waiting, outstanding }) => sum + waiting + outstanding, 0);
   };
-  for (let waiting = await countWaiting(); waiting > 0; ) {
+  for (let waiting = await countWaiting(); waiting > 0;) {
     const before = waiting;
     await until(
       async () => {

@@ -3,7 +3,7 @@ import { until } from '../../support/wait.js';
 import { connected, numbered, testEnds } from './record.js';
 
 const spin = (ms: number) => {
-  for (const from = performance.now(); performance.now() - from < ms; );
+  for (const from = performance.now(); performance.now() - from < ms;);
 };
 
 testEnds('ends the receive step after each expensive batch, so that timers can run', async (t, ...kinds) => {

@@ -43,7 +43,7 @@ export class SimTcp {
   /** Sends bytes from the client to the broker. */
   send(bytes: Uint8Array): void {
     const { dice } = this.world;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = dice.chance(0.7) ? bytes.length : Math.min(bytes.length, at + dice.between(1, 60));
       const piece = bytes.slice(at, end);
       this.deliver('broker', () => this.socket.receive(piece));

@@ -56,7 +56,7 @@ export class MemoryLog {
   /** Returns up to five entries, or none. */
   several(from: number, filter: TopicFilter, behind = 0): StoredEntry[] {
     const found: StoredEntry[] = [];
-    for (let next = from; found.length < from % 6; ) {
+    for (let next = from; found.length < from % 6;) {
       const entry = this.from(next, filter, behind);
       if (entry === undefined) break;
       found.push(entry);

@@ -57,7 +57,7 @@ class Simulation {
     this.log.readsSeveral = seed % 7 > 2;
     const disks = ['a', 'b', 'c'].map((name) => ({ name, disk: new MemoryDisk() }));
     // In half of the runs, node a moves an existing store in.
-    for (let version = this.history.root; random.next() < (version.id === 0 ? 0.5 : 0.95); ) {
+    for (let version = this.history.root; random.next() < (version.id === 0 ? 0.5 : 0.95);) {
       version = this.history.next(version, 0);
       disks[0]!.disk.image.apply(version.commit);
       this.history.confirmed.add(version);

@@ -241,7 +241,7 @@ export class StreamSimulation {
   private async finishLoads(): Promise<void> {
     const { sources, world, scenario } = this;
     await this.wait(Math.max(0, sources.loadsUntil + PROPAGATION - world.now));
-    for (let losses = 0; losses < sources.losses; ) {
+    for (let losses = 0; losses < sources.losses;) {
       losses = sources.losses;
       await this.wait(Math.min(30_000, 1000 * 2 ** losses) + LOAD_WAIT);
     }

@@ -52,7 +52,7 @@ class Simulation {
     for (const topic of scenario.topics.slice(0, -1))
       for (const isPlain of [false, true]) this.subscribe(topic, isPlain);
     if (dice.chance(0.7)) await world.run(world.now + 3000);
-    for (const end = world.now + dice.between(15_000, 70_000); world.now < end; ) {
+    for (const end = world.now + dice.between(15_000, 70_000); world.now < end;) {
       world.later(0, () => (dice.chance(0.25) ? this.visit() : this.cause(dice.pick(scenario.troubles))));
       await world.run(world.now + dice.between(1, dice.pick([100, 3000, 12_000])));
       this.replaceRefused();

@@ -71,6 +71,6 @@ export function hiddenKeys(bytes: Uint8Array, at: number): string[] {
   const { bcc } = readMeta(bytes, at).attrs;
   const keys: string[] = [];
   if (!(bcc instanceof Uint8Array)) return keys;
-  for (const reader = new ByteReader(bcc); reader.left > 0; ) keys.push(reader.shortText());
+  for (const reader = new ByteReader(bcc); reader.left > 0;) keys.push(reader.shortText());
   return keys;
 }

@@ -167,7 +167,7 @@ test('direct reads keep a stream open, within the limits of their user', async (
 test('a stream closes one linger time after its last direct read', async (t) => {
   const site = await start(t, { http: { address: '127.0.0.1:0', linger: '1s' } });
   const source = await warm(site, '/services/last/value', 'one');
-  for (const end = Date.now() + 1500; Date.now() < end; ) await site.get('/services/last/value', feed);
+  for (const end = Date.now() + 1500; Date.now() < end;) await site.get('/services/last/value', feed);
   assert.equal(site.upstream.length, 1);
   await until(() => source.signal.aborted, 'the stream has closed');
 });

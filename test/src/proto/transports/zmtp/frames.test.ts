@@ -90,7 +90,7 @@ function chunksOf(bytes: Buffer, at: readonly number[]): Buffer[] {
 
 /** Feeds a chunk to the reader as a connection does, resuming with the remainder whenever the owner halts. */
 function feed(reader: FrameReader, owner: Owner, chunk: Buffer): void {
-  for (let rest = chunk; rest.length > 0; ) {
+  for (let rest = chunk; rest.length > 0;) {
     const taken = reader.read(rest);
     assert.ok(taken > 0);
     if (!owner.halted) assert.equal(taken, rest.length);

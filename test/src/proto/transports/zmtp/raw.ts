@@ -81,7 +81,7 @@ export class Raw {
   get frames(): { flags: number; body: Buffer }[] {
     const { received: heard } = this;
     const found: { flags: number; body: Buffer }[] = [];
-    for (let at = 64; at + 2 <= heard.length; ) {
+    for (let at = 64; at + 2 <= heard.length;) {
       const flags = heard[at]!;
       const long = (flags & LONG) !== 0;
       if (long && at + 9 > heard.length) break;
