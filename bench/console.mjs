@@ -13,6 +13,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { ConsolePage } from '../test/dist/browser/console-page.js';
+import { noteConsoleUrl } from '../test/dist/support/admin-token.js';
 import { Browser } from '../test/dist/support/browser.js';
 
 const LONG = 50;
@@ -32,7 +33,7 @@ async function dispatcher(folder) {
     services.push({ code }, { code: code + 1000, kind: 'queue', storage: 'memory' });
   await writeFile(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], http: '127.0.0.1:0', services }));
   const daemon = await Daemon.start({ file, log: silent });
-  process.send({ address: daemon.dispatcher.addresses[0], origin: daemon.dispatcher.httpAddress });
+  process.send({ address: daemon.dispatcher.addresses[0], origin: daemon.httpAddress, link: daemon.consoleUrl });
   process.once('message', async () => process.send(await fillHistory(daemon.dispatcher.history)));
 }
 
@@ -118,7 +119,8 @@ async function main() {
   };
   try {
     const server = start('dispatcher', folder);
-    const { address, origin } = await nextMessage(server);
+    const { address, origin, link } = await nextMessage(server);
+    noteConsoleUrl(link);
     await nextMessage(start('load', address, values.streams, values.changes));
     server.send({});
     const { bytes, ms } = await nextMessage(server);

@@ -1,9 +1,10 @@
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { residentBytes } from './lib/machine.mjs';
 import { ProcessGroup } from './lib/process-group.mjs';
-import { freePort, runCleanly, Worker } from './lib/processes.mjs';
+import { freePort, runCleanly, scratch, Worker } from './lib/processes.mjs';
 import { amount } from './lib/report.mjs';
 import { median } from './lib/rounds.mjs';
 import system from './queue-systems/trunkline.mjs';
@@ -41,9 +42,16 @@ async function main() {
   const tcp = await freePort();
   const listen = [`tcp://127.0.0.1:${tcp}`, `ws://${ws}`];
   const settings = { listen, http, amqp: { address: amqp }, ...servicesFor(await mocks.call('listen')) };
-  const processes = new ProcessGroup(system, await system.start(settings, tcp));
+  const dataDirectory = join(mkdtempSync(join(scratch(), 'soak-')), 'data');
+  const processes = new ProcessGroup(system, await system.start({ ...settings, dataDirectory }, tcp));
+  const adminToken = readFileSync(join(dataDirectory, 'admin-token'), 'utf8').trim();
   try {
-    return await soak(processes, minutes, { ws: listen[1], http: `http://${http}`, amqp: `amqp://${amqp}` });
+    return await soak(processes, minutes, {
+      ws: listen[1],
+      http: `http://${http}`,
+      amqp: `amqp://${amqp}`,
+      adminToken,
+    });
   } finally {
     await processes.close();
     await mocks.stop();
@@ -68,7 +76,7 @@ function servicesFor(mocks) {
   };
 }
 
-async function soak(processes, minutes, { ws, http, amqp }) {
+async function soak(processes, minutes, { ws, http, amqp, adminToken }) {
   const { url, server } = processes;
   const args = { system: 'trunkline', url, channels: [CHANNEL], stamps: false };
   const sender = processes.worker('sender');
@@ -88,7 +96,7 @@ async function soak(processes, minutes, { ws, http, amqp }) {
   // The memory of this process is not judged, because it mostly runs third-party clients.
   const mixed = processes.worker('mixed-traffic');
   for (const start of ['startHttp', 'startQueue', 'startAmqp'])
-    await mixed.call(start, { url, http, amqp, code: QUEUE });
+    await mixed.call(start, { url, http, amqp, adminToken, code: QUEUE });
   pids.sources = Number(readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, 'utf8'));
   const totals = async () => {
     const counts = await mixed.call('totals');

@@ -14,6 +14,7 @@ import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { ConsolePage } from '../test/dist/browser/console-page.js';
 import { ReplicatedCluster } from '../test/dist/replication/replicated-cluster.js';
+import { noteConsoleUrl } from '../test/dist/support/admin-token.js';
 import { Browser } from '../test/dist/support/browser.js';
 
 const images = fileURLToPath(new URL('../docs/images/', import.meta.url));
@@ -61,6 +62,7 @@ async function startDispatcher(api) {
     JSON.stringify({ name: 'production', ...ports, dataDirectory: 'data', session, sources, services }),
   );
   const daemon = await Daemon.start({ file, log: silent });
+  noteConsoleUrl(daemon.consoleUrl);
   cleanUp.after(() => daemon.stop());
   const { addresses, httpAddress, amqpAddresses } = daemon.dispatcher;
   return { address: addresses[0], origin: httpAddress, amqp: amqpAddresses[0] };
@@ -127,6 +129,7 @@ async function work(addresses) {
     })
     .on('error', () => {});
   const publisher = await connectProvider(addresses, { name: 'shop', log: silent });
+  noteConsoleUrl(daemon.consoleUrl);
   cleanUp.after(() => publisher.close());
   const timer = setInterval(
     () => void publisher.publish(4001, { order: Date.now(), total: 42.5 }).catch(() => {}),

@@ -96,6 +96,8 @@ async function main() {
     for (const folder of ['tools/', '../bench/', '../site/']) installOnDemand(new URL(folder, import.meta.url));
     if (options.suite === 'long') installOnDemand(new URL('runners/', import.meta.url));
   }
+  // Dispatchers without a data directory store their admin token here, instead of in the user's home directory.
+  process.env.XDG_STATE_HOME = join(root, 'node_modules/.cache/test-state');
   process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
   return runInBatches(files, options);
 }

@@ -51,7 +51,7 @@ async function readEvents(http, id) {
   });
 }
 
-export async function startHttp({ http }) {
+export async function startHttp({ http, adminToken }) {
   await Promise.all(Array.from({ length: STEADY_SSE_CLIENTS }, (_, index) => readEvents(http, index % STEADY_TOPICS)));
   void repeat(async () => {
     const id = ++lastId;
@@ -63,7 +63,8 @@ export async function startHttp({ http }) {
     await fetchText(`${http}/services/api/value?params.id=${++lastId}`);
     counts['polled values']++;
   });
-  void repeat(() => Promise.all([fetchText(`${http}/metrics`), fetchText(`${http}/api/sessions`), pause(1000)]));
+  const admin = (path) => fetchText(http + path, { headers: { authorization: `Bearer ${adminToken}` } });
+  void repeat(() => Promise.all([admin('/metrics'), admin('/api/sessions'), pause(1000)]));
 }
 
 /** Publishes to a durable queue over HTTP, and consumes each round with a new native client. */

@@ -55,6 +55,8 @@ export interface DispatcherOptions {
   readonly prove?: ConnectionOptions['prove'];
   /** Verifies tokens and keys. Required if the configuration has `access`. */
   readonly credentials?: CredentialTools;
+  /** Grants admin rights over HTTP and WebSocket while the configuration has neither `access` nor `tokens`. */
+  readonly adminToken?: string | undefined;
   /** Writes one line of the audit log. Must not block. */
   readonly writeAudit?: (line: string) => void;
   /**

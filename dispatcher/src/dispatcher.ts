@@ -161,11 +161,6 @@ export class Dispatcher {
   }
 
   /** @internal */
-  get tokens(): readonly string[] {
-    return this.configuration.tokens;
-  }
-
-  /** @internal */
   get version(): string {
     return this.options.version ?? '';
   }

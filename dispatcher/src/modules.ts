@@ -81,7 +81,7 @@ export class Modules {
   private readonly events = new MessageRouter(this).events;
 
   constructor(private readonly options: DispatcherOptions) {
-    const { context, configuration, handlers, credentials, date = () => 0 } = options;
+    const { context, configuration, handlers, credentials, adminToken, date = () => 0 } = options;
     const { session } = configuration;
     const core = createCore(options);
     const { audit, bulkTasks, log } = core;
@@ -90,7 +90,7 @@ export class Modules {
     this.daemon = options.daemon ?? {};
 
     this.authenticator = new Authenticator(
-      { context, log, audit, claimWarnings: this.core.claimWarnings, bulkTasks, credentials, date },
+      { context, log, audit, claimWarnings: this.core.claimWarnings, bulkTasks, credentials, adminToken, date },
       configuration,
     );
     this.renewals = new TokenRenewals(this.authenticator, date);

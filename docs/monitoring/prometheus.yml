@@ -10,6 +10,6 @@ scrape_configs:
   - job_name: trunkline
     static_configs:
       - targets: ["127.0.0.1:7480"]
-    # If the dispatcher requires authentication, provide a token:
-    # authorization:
-    #   credentials_file: token
+    # A token with the permission "metrics". Without "access" or "tokens", use the dispatcher's file admin-token.
+    authorization:
+      credentials_file: token

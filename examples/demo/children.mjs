@@ -24,9 +24,9 @@ export class Children {
     });
   }
 
-  #spawn(name, args, stderr, env = {}) {
+  #spawn(name, args, [stdout, stderr], env = {}) {
     const child = spawn(process.execPath, ['--import', guard, ...args], {
-      stdio: ['ignore', 'inherit', stderr, 'ipc'],
+      stdio: ['ignore', stdout, stderr, 'ipc'],
       env: { ...process.env, ...env },
     });
     const ended = once(child, 'exit').then(([code]) => {
@@ -41,21 +41,27 @@ export class Children {
 
   /** Starts a provider script from this directory. */
   start(name, script, args) {
-    return this.#spawn(name, [fileURLToPath(new URL(script, import.meta.url)), ...args], 'inherit');
+    return this.#spawn(name, [fileURLToPath(new URL(script, import.meta.url)), ...args], ['inherit', 'inherit']);
   }
 
   /** Starts the dispatcher, logging to a file. Resolves with its addresses once it has started. */
   async startDispatcher(config, log, env) {
     const file = openSync(log, 'a');
-    const child = this.#spawn('dispatcher', [trunkline, 'dispatcher', '--config', config], file, env);
+    const child = this.#spawn('dispatcher', [trunkline, 'dispatcher', '--config', config], ['pipe', file], env);
     closeSync(file);
+    let printed = '';
+    child.stdout.setEncoding('utf8').on('data', (text) => {
+      printed += text;
+    });
     for (;;) {
       const text = await readFile(log, 'utf8');
       const lines = text.split('\n').filter((line) => line.endsWith('}'));
       const entries = lines.map((line) => JSON.parse(line));
       if (entries.some(({ msg }) => msg === 'dispatcher started')) {
+        const { address } = entries.find(({ msg }) => msg === 'listening');
         const http = entries.find(({ msg }) => msg === 'HTTP port open')?.http;
-        return { address: entries.find(({ msg }) => msg === 'listening').address, http };
+        // The link can arrive after the log line, and a dispatcher with configured credentials prints none.
+        return { address, http, consoleUrl: () => /^Console: (\S+)\n/m.exec(printed)?.[1] ?? http };
       }
       if (child.exitCode !== null || child.signalCode !== null) throw new Error(startupError(text));
       await pause(20);

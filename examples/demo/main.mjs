@@ -10,7 +10,7 @@
 //   npx trunkline sub 2001 --params '{"intervalMs":1000}' --filter 'key == "all"'
 //   npx trunkline top
 //
-// The web console is at http://127.0.0.1:7480/.
+// The demo prints a link to the web console.
 
 import { setMaxListeners } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -39,7 +39,7 @@ function readOptions() {
 /** Runs the demo until the time is up or `stop` is aborted. */
 async function run({ seconds, config }, { folder, children, api }, stop) {
   const log = join(folder, 'dispatcher.log');
-  const { address, http } = await children.startDispatcher(config, log, { WEATHER_API: api.url });
+  const { address, http, consoleUrl } = await children.startDispatcher(config, log, { WEATHER_API: api.url });
   children.start('metrics provider', 'metrics-provider.mjs', [address]);
   children.start('log provider', 'log-provider.mjs', [address, folder]);
 
@@ -51,7 +51,7 @@ async function run({ seconds, config }, { folder, children, api }, stop) {
     client.on('waiting', () => {});
     return client;
   };
-  const screen = new Screen(address, http);
+  const screen = new Screen(address, http, consoleUrl);
   const readers = new AbortController();
   stop.addEventListener('abort', () => readers.abort());
   try {

@@ -10,11 +10,13 @@ const SHOW_CURSOR = '\u001b[?25h';
 export class Screen {
   #address;
   #http;
+  #consoleUrl;
   #live = process.stdout.isTTY === true;
 
-  constructor(address, http) {
+  constructor(address, http, consoleUrl) {
     this.#address = address;
     this.#http = http;
+    this.#consoleUrl = consoleUrl;
     // Exit cleanly if the output pipe closes, for example with `| head`.
     process.stdout.on('error', () => process.emit('SIGTERM'));
     this.#write(
@@ -34,15 +36,16 @@ export class Screen {
   }
 
   show({ subscribers, streams, summary }) {
+    const link = this.#http === undefined ? [] : [`Web console: ${this.#consoleUrl()}`];
     if (!this.#live) {
-      this.#write(`\n${[...summary, ...streamTable(streams)].join('\n')}\n\n`);
+      this.#write(`\n${[...link, ...summary, ...streamTable(streams)].join('\n')}\n\n`);
       return;
     }
     const width = process.stdout.columns ?? 120;
     const lines = [
       `Trunkline demo, dispatcher at ${this.#address} (Ctrl-C to stop)`,
       `npx trunkline sub 2001 --params '{"intervalMs":1000}' --dispatcher ${this.#address}`,
-      ...(this.#http === undefined ? [] : [`curl -N '${weatherUrl(this.#http)}'`, `Web console: ${this.#http}`]),
+      ...(this.#http === undefined ? [] : [`curl -N '${weatherUrl(this.#http)}'`, ...link]),
       '',
       ...summary,
       '',
@@ -52,7 +55,8 @@ export class Screen {
       'All streams (subscribers with the same filter and options share a lane):',
       ...streamTable(streams),
     ];
-    this.#write(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}\n`);
+    // The link wraps instead, because it works only with its whole token.
+    this.#write(`${CLEAR}${lines.map((line) => (link.includes(line) ? line : line.slice(0, width))).join('\n')}\n`);
   }
 
   last({ subscribers, streams, summary }) {

@@ -27,6 +27,7 @@ export const dispatcher: Command = {
   },
   details: `Logs JSON lines to standard error. SIGHUP reloads the configuration, unless the file is invalid.
 SIGTERM or SIGINT starts a graceful shutdown, limited by the "drain" setting. A second signal exits immediately.
+Without "access" or "tokens", it prints a link to the console, with a generated admin token, to standard output.
 
 Exit codes: 1 address in use, 2 invalid configuration (printed as FILE:LINE:COLUMN: PATH: message).`,
   async run(input: Input): Promise<number> {

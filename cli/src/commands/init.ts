@@ -86,7 +86,7 @@ function createStarter(directory: string): string[] {
     '  node provide.mjs',
     '  node subscribe.mjs',
     '',
-    'The console is then at http://127.0.0.1:7480',
+    'The dispatcher prints a link to its console.',
   ];
 }
 

@@ -104,7 +104,7 @@ export interface CredentialTools {
 export interface Principal {
   /** True if rate limits do not apply. */
   readonly unlimited?: boolean;
-  /** True if the credentials are valid only for a client on this machine. */
+  /** True if the credentials are valid only for an AMQP client on this machine. */
   readonly localOnly?: boolean;
   /** Name of the token, key, certificate or JWT subject. Empty for an anonymous client. */
   readonly name: string;
@@ -140,12 +140,15 @@ const UNCHECKED_TOKEN: Principal = { ...ANYBODY };
 const UNCHECKED_KEY: Principal = { ...ANYBODY };
 const PLAIN_TOKEN_HOLDER: Principal = { name: '', role: FULL_ROLE, by: 'text', proof: '', expires: undefined };
 
+/** Whether a client was admitted only because the dispatcher has no configured credentials. */
+export const isUnchecked = ({ by, role }: Principal): boolean => by === 'nothing' && role === FULL_ROLE;
+
 /** The identity given to other cluster nodes. It has full access, because each node authorizes its own subscribers. */
 export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
 
 /**
  * Maps credentials to principals and roles for all listeners. If neither `access` nor `tokens` is configured, every
- * client has full access.
+ * client is admitted with the full role, and `admin/caller.ts` decides who gets its admin rights.
  */
 export class Access {
   private readonly roles: RoleTable;
@@ -159,6 +162,7 @@ export class Access {
     private readonly definition: AccessDefinition | undefined,
     private readonly plainTokens: readonly string[],
     private readonly tools: CredentialTools | undefined,
+    private readonly adminToken?: string,
   ) {
     this.roles = new RoleTable(definition?.roles ?? []);
     for (const token of definition?.tokens ?? []) {
@@ -170,7 +174,7 @@ export class Access {
     this.anonymous = role && { name: '', role, by: 'nothing', proof: '', expires: undefined };
   }
 
-  /** Whether authentication is disabled, so that every client has full access. */
+  /** Whether authentication is disabled, so that every client is admitted. */
   get open(): boolean {
     return this.definition === undefined && this.plainTokens.length === 0;
   }
@@ -180,6 +184,7 @@ export class Access {
    * @param shown The client's public key, used only if there is no token.
    */
   identify(token: string, shown?: PresentedKey): Principal | TrunklineError | Promise<Principal | TrunklineError> {
+    if (this.isAdminToken(token)) return { ...PLAIN_TOKEN_HOLDER, proof: token };
     if (this.open) return token !== '' ? UNCHECKED_TOKEN : shown !== undefined ? UNCHECKED_KEY : ANYBODY;
     if (token === '')
       return (
@@ -227,6 +232,10 @@ export class Access {
 
   private namedTokens(token: string): readonly TokenDefinition[] {
     return this.hashes.size === 0 ? [] : (this.hashes.get(this.tools!.sha256(token)) ?? []);
+  }
+
+  private isAdminToken(token: string): boolean {
+    return this.open && this.adminToken !== undefined && sameText(token, this.adminToken);
   }
 
   private isShared(token: string): boolean {

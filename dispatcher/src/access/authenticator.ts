@@ -33,6 +33,7 @@ interface AuthServices extends ExpiryClock {
   readonly claimWarnings: ClaimWarnings;
   readonly bulkTasks: { each<Item>(items: Iterator<Item>, run: (item: Item) => void): void };
   readonly credentials: CredentialTools | undefined;
+  readonly adminToken: string | undefined;
 }
 
 /**
@@ -55,7 +56,7 @@ export class Authenticator {
     private readonly services: AuthServices,
     private settings: AuthSettings,
   ) {
-    this.access = new Access(settings.access, settings.tokens, services.credentials);
+    this.access = new Access(settings.access, settings.tokens, services.credentials, services.adminToken);
     this.principals = new LivePrincipals(services);
     this.configureCredentials();
   }
@@ -67,10 +68,10 @@ export class Authenticator {
 
   /** Applies the authentication settings of a reloaded configuration, to connected clients too. */
   reload(settings: AuthSettings): void {
-    const { credentials, bulkTasks } = this.services;
+    const { credentials, adminToken, bulkTasks } = this.services;
     const isSameJwt = JSON.stringify(settings.access?.jwt) === JSON.stringify(this.settings.access?.jwt);
     this.settings = settings;
-    this.access = new Access(settings.access, settings.tokens, credentials);
+    this.access = new Access(settings.access, settings.tokens, credentials, adminToken);
     this.forgetVerified();
     this.configureCredentials();
     bulkTasks.each(this.principals.values(), (live) => {

@@ -3,18 +3,24 @@ import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
 import { type AccessRole, type Actor, FULL_ROLE, type Right } from '../access/role.js';
 
+/** The reasons for which a caller has no admin rights. */
+const BARS = {
+  noAdminToken:
+    'admin requests over HTTP and WebSocket need the token from the console link that the dispatcher printed: send it as the token, or as the password of "guest"',
+  proxied:
+    'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token',
+  localOnly: 'a user with "localOnly" can log in only over AMQP: use another user, or a token',
+  dialed: 'a provider to which the dispatcher has connected has no admin rights',
+} as const;
+export type Bar = keyof typeof BARS;
+
 /** The client that sent an admin request, as identified by the listener that received the request. */
 export interface Caller {
   readonly via: 'session' | 'http';
   /** Display name for logs: the session name or the remote address. */
   readonly name: string;
-  /** Whether the caller presented one of the configured tokens. */
-  readonly authenticated: boolean;
-  /**
-   * Whether the caller is a process on this machine. False for requests that a local proxy forwards, since those can
-   * come from anywhere.
-   */
-  readonly local: boolean;
+  /** Set if the caller has no admin rights, whatever its role allows. */
+  readonly barred?: Bar | undefined;
   /** The authenticated identity of the caller. */
   readonly principal?: Principal;
   /** Session ID, if the request arrived over a session. */
@@ -32,27 +38,17 @@ export function callerAtQueue(caller: Caller, code: unknown): Caller {
 }
 
 /**
- * Checks that the caller of an admin operation has a permission. A caller with a session counts as authenticated. If no
- * tokens are configured, local HTTP callers need no token.
- * @param right Undefined if the caller must only be authenticated.
- * @throws TrunklineError UNAUTHENTICATED if a token is required, FORBIDDEN if the caller's role lacks the permission.
+ * Checks that the caller of an admin operation has a permission.
+ * @param right Undefined if the caller needs no particular permission.
+ * @throws TrunklineError UNAUTHENTICATED if an HTTP caller needs other credentials, and otherwise FORBIDDEN.
  */
-export function authorize(caller: Caller, right: Right | undefined, tokens: readonly string[]): void {
-  const { via, authenticated, local, principal } = caller;
-  if (principal?.localOnly === true && !local) {
-    throw new TrunklineError('UNAUTHENTICATED', 'this user may log in only from the local machine, without a proxy');
-  }
+export function authorize(caller: Caller, right: Right | undefined): void {
+  const { via, barred, principal } = caller;
+  if (barred !== undefined) throw new TrunklineError(via === 'http' ? 'UNAUTHENTICATED' : 'FORBIDDEN', BARS[barred]);
   if (principal !== undefined && right !== undefined && !principal.role.may(right)) {
     const isListed = right === 'queues' && principal.role.listedQueues.length > 0;
     throw principal.role.refusal(isListed ? ONLY_LISTED : `does not have the permission "${right}"`);
   }
-  if (via === 'session' || authenticated || (local && tokens.length === 0)) return;
-  throw new TrunklineError(
-    'UNAUTHENTICATED',
-    tokens.length === 0
-      ? 'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token'
-      : 'a token is required: send the header Authorization: Bearer TOKEN',
-  );
 }
 
 /**
@@ -81,10 +77,10 @@ export function auditSubjectOf(caller: Caller): AuditSubject {
   return { session: caller.session ?? 0, name, role: role.name, address: caller.address ?? '' };
 }
 
-/** Whether the caller is authenticated and has the given permission. */
-export function may(caller: Caller, right: Right, tokens: readonly string[]): boolean {
+/** Whether the caller has the given permission. */
+export function may(caller: Caller, right: Right): boolean {
   try {
-    authorize(caller, right, tokens);
+    authorize(caller, right);
     return true;
   } catch {
     return false;

@@ -8,9 +8,10 @@ import {
   Type,
   writeHeader,
 } from '@trunkline/proto/internal';
+import { isUnchecked } from '../access/access.js';
 import { ReaderFlow } from '../peers/outbox/reader-flow.js';
 import type { Peer, QueueReader } from '../peers/peer.js';
-import type { Caller } from './caller.js';
+import type { Bar, Caller } from './caller.js';
 import { type Admin, isLive, isReload, isView } from './index.js';
 import type { Watcher } from './live-views.js';
 
@@ -59,16 +60,16 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
   }
 }
 
-function callerOf({ id, name, principal, session }: Peer): Caller {
-  return {
-    via: 'session',
-    name,
-    authenticated: true,
-    local: false,
-    principal,
-    session: id,
-    address: session.link.label,
-  };
+function callerOf(peer: Peer): Caller {
+  const { id, name, principal, session } = peer;
+  return { via: 'session', name, barred: barOf(peer), principal, session: id, address: session.link.label };
+}
+
+/** A reverse proxy can make a remote WebSocket or HTTP client look like a local one, so these need the admin token. */
+function barOf({ login, principal, session: { link } }: Peer): Bar | undefined {
+  if (login === undefined) return 'dialed';
+  const isWeb = link.isWebSocket === true || link.http !== undefined;
+  return isWeb && isUnchecked(principal) ? 'noAdminToken' : undefined;
 }
 
 /**

@@ -89,8 +89,6 @@ export interface AdminContext {
   readonly startedAt: number;
   /** Returns the current Unix time in milliseconds. */
   date(): number;
-  /** Accepted tokens. Empty if no token is required. */
-  readonly tokens: readonly string[];
   /** Listener addresses, with the ports that were actually bound. */
   readonly addresses: readonly string[];
   /** Address of the HTTP listener, with the port that was actually bound. */

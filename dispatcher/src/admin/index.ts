@@ -79,7 +79,7 @@ export class Admin {
       return this.audited(caller, action, given, async () => {
         const isOpen = caller.principal !== undefined && action.isOpenTo?.(caller.principal.role, given);
         const acting = action.right === 'queues' && action.at === 'queue' ? callerAtQueue(caller, given.code) : caller;
-        authorize(acting, isOpen ? undefined : action.right, dispatcher.tokens);
+        authorize(acting, isOpen ? undefined : action.right);
         if (dispatcher.isDisplaced && action.right === 'queues')
           throw new TrunklineError('SHUTTING_DOWN', 'another dispatcher has taken the name of this node');
         const actor = operatorOf(acting, action.right);
@@ -93,7 +93,7 @@ export class Admin {
       });
     }
     const open = find(views, given.show);
-    if (open?.restrict !== undefined && caller.via === 'session' && !may(caller, open.right, dispatcher.tokens))
+    if (open?.restrict !== undefined && caller.via === 'session' && !may(caller, open.right))
       return open.restrict(await this.show(caller, open, given), operatorOf(caller, open.right).role);
     const view = this.viewFor(caller, given);
     const show = () => this.show(caller, view, given);
@@ -190,7 +190,7 @@ export class Admin {
    */
   authorize(caller: Caller, right: Right, action: string, target = ''): void {
     try {
-      authorize(caller, right, this.dispatcher.tokens);
+      authorize(caller, right);
     } catch (error) {
       this.note(caller, action, target, (error as TrunklineError).code);
       throw error;

@@ -3,7 +3,7 @@ import type { Authenticator } from '../access/authenticator.js';
 import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
 
 /** Default user name and password of RabbitMQ clients. Treated as an anonymous login. */
-const GUEST = 'guest';
+export const GUEST = 'guest';
 
 /**
  * Authenticates an AMQP client. The login is a configured user's name and password, or has a token as its password.

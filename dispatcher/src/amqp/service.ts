@@ -30,7 +30,6 @@ export interface AmqpContext {
   readonly owners: CodeOwners;
   readonly homes: QueueHomes;
   readonly nodeServices: NodeServices | undefined;
-  readonly tokens: readonly string[];
   readonly startedAt: number;
   /** True while another process has this node's name in the cluster. */
   readonly isDisplaced?: boolean;

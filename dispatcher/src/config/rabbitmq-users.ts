@@ -51,7 +51,7 @@ export async function accessFromDefinitions(definitions: unknown): Promise<{ acc
     }
     const localOnly = name === 'guest';
     if (localOnly)
-      note('may log in only from this machine, as by default in RabbitMQ; remove "localOnly" to change that');
+      note('may log in only over AMQP from this machine; to change that, remove "localOnly" and set a secret password');
     users.set(name, { name: literal(name), passwordHash, role, ...(localOnly && { localOnly }) });
   }
   return { access: { roles: Object.fromEntries(roles), users: [...users.values()] }, notes };

@@ -16,6 +16,7 @@ import { writtenConfiguration } from '../config/written.js';
 import { SerialQueue } from '../core/serial-queue.js';
 import type { DaemonState, Dispatcher, ReloadOptions, ReloadReport, StopReport } from '../dispatcher.js';
 import type { Configuration } from '../routing/configuration.js';
+import { isOpen } from '../routing/plan/clients.js';
 import { type Effect, refuseTogether } from '../routing/plan/effect.js';
 import { queueChanges } from '../routing/queue-diff.js';
 import { dispatcherVersion } from '../version.js';
@@ -132,6 +133,17 @@ export class Daemon {
   /** The URL of the HTTP port, with the port that was actually bound. Undefined if `http` is not configured. */
   get httpAddress(): string | undefined {
     return this.dispatcher.httpAddress;
+  }
+
+  /**
+   * The link to the console. Without `access` or `tokens`, it ends in `#token=` and the generated admin token, so keep it
+   * out of logs. Undefined if `http` is not configured.
+   */
+  get consoleUrl(): string | undefined {
+    if (this.httpAddress === undefined) return undefined;
+    const { adminToken } = this.running;
+    const hasToken = adminToken !== undefined && isOpen(this.dispatcher.configuration);
+    return `${this.httpAddress}/${hasToken ? `#token=${adminToken}` : ''}`;
   }
 
   /** Like `reloadOrThrow`, but never rejects. Resolves with undefined if the reload failed. */

@@ -1,5 +1,6 @@
 import { type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto/internal';
 import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/internal/connect';
+import { isOpen } from '../routing/plan/clients.js';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
 
@@ -21,6 +22,11 @@ function exitNow(signal: NodeJS.Signals, output: LogOutput | undefined): void {
   process.kill(process.pid, signal);
 }
 
+/** Unlike a direct write, `console.log` ignores a closed standard output. */
+function printConsoleUrl({ consoleUrl, dispatcher }: Daemon): void {
+  if (consoleUrl !== undefined && isOpen(dispatcher.configuration)) console.log(`Console: ${consoleUrl}`);
+}
+
 async function reloadBySignal(daemon: Daemon): Promise<void> {
   const result = await daemon.reloadOrThrow().then(
     () => 'ok',
@@ -33,7 +39,7 @@ async function reloadBySignal(daemon: Daemon): Promise<void> {
  * Runs a daemon until it is stopped by a signal. SIGHUP reloads the configuration. SIGTERM and SIGINT start a graceful
  * shutdown, and a second such signal exits immediately with code 1, as does a shutdown that takes 60 s longer than
  * `shutdownDelay` and `drain`. A signal during startup takes effect once startup completes. Resolves after shutdown, and
- * rejects with the errors of `Daemon.start`.
+ * rejects with the errors of `Daemon.start`. Without `access` or `tokens`, prints `Daemon.consoleUrl` to standard output.
  */
 export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> {
   collectGarbageEarly();
@@ -73,7 +79,7 @@ export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> 
   const handlers = { SIGHUP: reload, SIGTERM: stop, SIGINT: stop };
   for (const [signal, handler] of Object.entries(handlers)) process.on(signal, handler);
   try {
-    await starting;
+    printConsoleUrl(await starting);
     await done;
     process.off('SIGHUP', reload);
   } catch (error) {

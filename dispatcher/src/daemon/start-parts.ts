@@ -22,9 +22,11 @@ import type { HttpServer } from '../http/index.js';
 import { replaceableSendHandlers } from '../options/tables/handlers.js';
 import type { Configuration, CurveDefinition } from '../routing/configuration.js';
 import { keptCurve } from '../routing/configuration-diff.js';
+import { isOpen } from '../routing/plan/clients.js';
 import { SourcesProcess } from '../sources/supervisor.js';
 import { SqliteStore } from '../stores/index.js';
 import { buildCommit, dispatcherVersion } from '../version.js';
+import { type AdminToken, loadAdminToken } from './admin-token.js';
 import { AuditFile } from './audit-file.js';
 import { HandlerFiles } from './handler-files.js';
 import type { Part, Parts } from './parts.js';
@@ -50,6 +52,7 @@ type TransportCounters = DaemonTransport['counters'];
 /** A started dispatcher. */
 export interface Running {
   readonly dispatcher: Dispatcher;
+  readonly adminToken: string | undefined;
   /** Reports what `reload` would change. */
   plan(next: Configuration, options: Lenient<ReloadOptions>): ReloadReport;
   /** Applies a configuration that has passed all checks to the dispatcher. */
@@ -79,10 +82,12 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   const hasOwnStore = directory !== undefined && cluster?.options.replica === undefined;
   const serverKey = (address: string) => created?.configuration.serverKeys[address] ?? '';
   const sources = new SourcesProcess(log);
+  const adminToken = loadAdminToken(configuration, log);
   const dispatcher = new Dispatcher({
     ...{ context, transport, configuration, handlers, credentials, readQueueOptions, reread },
     log: startup.log,
     daemon: state,
+    adminToken: adminToken?.token,
     date: () => Date.now(),
     version: dispatcherVersion,
     commit: buildCommit,
@@ -107,7 +112,7 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   const setWeb = () => transport.setWeb(webOf(dispatcher));
   setWeb();
   // The HTTP listener opens before the dispatcher and closes after it, so that readiness checks report both phases.
-  const http = parts.add(await openHttp(dispatcher, state));
+  const http = parts.add(await openHttp(dispatcher, state, adminToken));
   if (http === undefined) parts.add(await openScrapes(dispatcher));
   parts.add(sources).check(configuration);
   await sources.prepare(configuration);
@@ -134,7 +139,7 @@ export async function startParts(parts: Parts, startup: Startup): Promise<Runnin
   parts.add(http && reportReady(http, amqp));
   state.history = parts.add(new History(dispatcher, processProbe()));
   parts.add({ close: () => delayShutdown(dispatcher, http) });
-  return runningOf(dispatcher, transport, handlers, handlerFiles);
+  return { ...runningOf(dispatcher, transport, handlers, handlerFiles), adminToken: adminToken?.token };
 }
 
 function runningOf(
@@ -142,7 +147,7 @@ function runningOf(
   transport: DaemonTransport,
   handlers: Handlers,
   files: HandlerFiles,
-): Running {
+): Omit<Running, 'adminToken'> {
   const { reloader } = dispatcher;
   return {
     dispatcher,
@@ -240,7 +245,11 @@ async function openNodes(
  * Loads and opens the HTTP listener if one is configured.
  * @throws TrunklineError ADDRESS_IN_USE or ADDRESS_INVALID if the address cannot be bound.
  */
-async function openHttp(dispatcher: Dispatcher, state: DaemonState): Promise<HttpServer | undefined> {
+async function openHttp(
+  dispatcher: Dispatcher,
+  state: DaemonState,
+  adminToken: AdminToken | undefined,
+): Promise<HttpServer | undefined> {
   const { http } = dispatcher.configuration;
   if (http === undefined) return undefined;
   const { log } = dispatcher.core;
@@ -250,7 +259,8 @@ async function openHttp(dispatcher: Dispatcher, state: DaemonState): Promise<Htt
   const server = await HttpServer.listen(http, dispatcher, log, limits);
   server.otherListeners = 'opening';
   state.httpAddress = server.address;
-  log.info({ http: server.address }, 'HTTP port open');
+  // The token itself stays out of the log, which has more readers than the dispatcher has operators.
+  log.info({ http: server.address, adminTokenFile: adminToken?.file }, 'HTTP port open');
   return server;
 }
 
@@ -283,8 +293,8 @@ function curveOf(curve: CurveDefinition | undefined, { serverKeys }: Configurati
 
 /** Builds the WebSocket options of each listen address. */
 function webOf({ configuration, core }: Dispatcher): WebOptions {
-  const { listen, tokens, access, trustedProxies } = configuration;
-  const direct = tokens.length === 0 && access === undefined;
+  const { listen, trustedProxies } = configuration;
+  const direct = isOpen(configuration);
   const onRefusedOrigin = (value: string, address: string) =>
     core.refusedOrigins.note({ header: 'origin', value, setting: 'listen.origins', address });
   const shared = { direct, trustedProxies, onRefusedOrigin };

@@ -2,10 +2,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type Log, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { TrustedProxies } from '@trunkline/proto/internal/node';
-import type { Principal } from '../access/access.js';
+import { isUnchecked, type Principal } from '../access/access.js';
+import type { Bar } from '../admin/caller.js';
 import type { AdminContext } from '../admin/context.js';
 import { type Admin, type Caller, views } from '../admin/index.js';
 import type { HttpDefinition } from '../routing/configuration.js';
+import { isOpen } from '../routing/plan/clients.js';
 import { dispatcherVersion } from '../version.js';
 import { allowsAnonymous, HttpAuthentication, type HttpClient } from './authentication.js';
 import { HttpClients } from './clients/index.js';
@@ -200,12 +202,15 @@ export class HttpServer {
     if (!this.port.mayStayOpen(request.socket))
       return new TrunklineError('DISCONNECTED', AT_FILE_LIMIT, { retryable: true });
     if (!isReady) return this.notReady();
-    // If authentication is configured, allow remote connections too, because the session then authenticates the client.
-    const { tokens, access } = this.subject.configuration;
-    if (tokens.length > 0 || access !== undefined || this.proxies.isLocal(request)) return undefined;
+    if (!this.isUnprotected(request)) return undefined;
     const message = 'remote and proxied connections require authentication: set "access" or "tokens"';
     this.subject.core.failures.note('permission', message);
     return new TrunklineError('FORBIDDEN', message);
+  }
+
+  /** Whether a request is recognizably remote or proxied, although no authentication is configured. */
+  private isUnprotected(request: IncomingMessage): boolean {
+    return isOpen(this.subject.configuration) && !this.proxies.isLocal(request);
   }
 
   /** Checks that a plain HTTP request may do what a session does, and returns the client's address. @throws TrunklineError */
@@ -293,7 +298,8 @@ export class HttpServer {
     '/': (request: IncomingMessage, response: ServerResponse) => this.root(request, response),
     // Finding this out by connecting would count as a failed login.
     '/console/login.json': (_: IncomingMessage, response: ServerResponse) => {
-      const needsToken = this.subject.authenticator.recall('') === undefined;
+      const visitor = this.subject.authenticator.recall('');
+      const needsToken = visitor === undefined || isUnchecked(visitor);
       this.responder.send(response, 200, 'application/json', JSON.stringify({ needsToken }));
     },
     // The liveness check always returns 200, because being able to respond shows that the event loop is running.
@@ -321,9 +327,8 @@ export class HttpServer {
   /** Serves the OpenAPI document. It is public, but it names only the services and queues that the caller may use. */
   private async describe(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { configuration } = this.subject;
-    const { access } = configuration;
     const caller = allowsAnonymous(configuration) || tokenOf(request) !== '' ? await this.callerOf(request) : undefined;
-    const role = caller?.authenticated || access !== undefined ? caller?.principal?.role : undefined;
+    const role = caller?.barred === 'proxied' ? undefined : caller?.principal?.role;
     const document = openApi(dispatcherVersion, this.basePath, clientPaths(configuration, role));
     this.responder.json(response, writeJson(document)!);
   }
@@ -369,8 +374,7 @@ export class HttpServer {
   }
 
   /**
-   * Authenticates an HTTP request by its bearer token. A request without a token gets the configured anonymous role. If
-   * authentication is not configured, only local requests count as authenticated.
+   * Authenticates an HTTP request by its bearer token. A request without a token gets the configured anonymous role.
    * @throws TrunklineError UNAUTHENTICATED if the token is invalid, or is required but missing.
    */
   private async callerOf(request: IncomingMessage, quota = ''): Promise<Caller> {
@@ -384,9 +388,14 @@ export class HttpServer {
 
   private callerFor(request: IncomingMessage, principal: Principal): Caller {
     const address = this.proxies.clientOf(request);
-    const local = this.proxies.isLocal(request);
-    const authenticated = local || principal.by !== 'nothing';
-    return { via: 'http', name: address, address, authenticated, local, principal };
+    return { via: 'http', name: address, address, barred: this.barOf(request, principal), principal };
+  }
+
+  /** A request that looks local may have come through a proxy, so looking local never grants an admin right. */
+  private barOf(request: IncomingMessage, principal: Principal): Bar | undefined {
+    if (this.isUnprotected(request)) return 'proxied';
+    if (isUnchecked(principal)) return 'noAdminToken';
+    return principal.localOnly === true ? 'localOnly' : undefined;
   }
 
   /**

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import amqplib from 'amqplib';
 import { root } from '../docs/repository.js';
+import { adminFetch, adminTokenAt, guestLogin } from '../support/admin-token.js';
 import { startAmqp, startClient } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
 import { findPrograms, findPython, requires } from '../support/requirements.js';
@@ -21,6 +22,7 @@ async function start(context: TestContext, more: object = {}) {
       '127.0.0.1',
       '-P',
       port,
+      ...['-p', adminTokenAt(http) ?? 'guest'],
       ...args,
     ]);
     assert.equal(await run.done, 0, `${args.join(' ')}: ${run.output}`);
@@ -32,7 +34,7 @@ async function start(context: TestContext, more: object = {}) {
 }
 
 type Row = Readonly<Record<string, unknown>>;
-const basic = { authorization: `Basic ${Buffer.from('guest:guest').toString('base64')}` };
+const basic = (http: string) => ({ authorization: guestLogin(http) });
 
 test(
   'rabbitmqadmin declares, lists, publishes, gets, purges and deletes',
@@ -133,21 +135,21 @@ test(
     const { http, admin } = await start(context);
     for (const name of ['a', 'b', 'c']) await admin('declare', 'queue', `name=${name}`);
     const ask = async (path: string, init: RequestInit = {}) => {
-      const response = await fetch(`${http}/api/${path}`, init);
+      const response = await adminFetch(`${http}/api/${path}`, init);
       const text = await response.text();
       return { status: response.status, body: text === '' ? undefined : (JSON.parse(text) as Row) };
     };
     assert.equal(((await ask('queues')).body!.items as Row[]).length, 3);
-    assert.ok(Array.isArray((await ask('queues', { headers: basic })).body));
-    const page = (await ask('queues?page=2&page_size=2&sort=name&columns=name', { headers: basic })).body!;
+    assert.ok(Array.isArray((await ask('queues', { headers: basic(http) })).body));
+    const page = (await ask('queues?page=2&page_size=2&sort=name&columns=name', { headers: basic(http) })).body!;
     assert.deepEqual([page.items, page.page_count, page.total_count], [[{ name: 'c' }], 2, 3]);
 
     const wrong = { authorization: `Basic ${Buffer.from('guest:wrong').toString('base64')}` };
     assert.equal((await ask('queues', { headers: wrong })).status, 401);
-    assert.equal((await ask('queues/%2F/none', { headers: basic })).status, 404);
-    assert.equal((await ask('nothing', { headers: basic })).status, 404);
+    assert.equal((await ask('queues/%2F/none', { headers: basic(http) })).status, 404);
+    assert.equal((await ask('nothing', { headers: basic(http) })).status, 404);
     const put = (body: string, headers = {}) =>
-      ask('queues/%2F/a', { method: 'PUT', body, headers: { ...basic, ...headers } });
+      ask('queues/%2F/a', { method: 'PUT', body, headers: { ...basic(http), ...headers } });
     const json = { 'content-type': 'application/json' };
     assert.equal((await put('{}')).status, 415);
     assert.equal((await put('{}', { ...json, origin: 'http://elsewhere.example' })).status, 403);

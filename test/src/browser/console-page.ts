@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
+import { adminTokenAt } from '../support/admin-token.js';
 import type { Browser, BrowserPage } from '../support/browser.js';
 import { until } from '../support/wait.js';
 
@@ -37,7 +38,11 @@ export class ConsolePage {
     address = '',
     scripts: Readonly<Record<string, string>> = {},
   ): Promise<ConsolePage> {
-    return new ConsolePage(await browser.open(`${origin}/${address}`, witness, scripts));
+    // The page starts as in a tab that has followed the dispatcher's link, which cannot name another page.
+    const token = adminTokenAt(origin);
+    const key = `trunkline-token${new URL(origin).pathname.replace(/\/$/, '')}`;
+    const login = token === undefined ? '' : `sessionStorage.setItem('${key}', '${token}');`;
+    return new ConsolePage(await browser.open(`${origin}/${address}`, witness + login, scripts));
   }
 
   run(expression: string): Promise<unknown> {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
 import { connectClient } from '../sources/harness.js';
+import { adminFetch } from '../support/admin-token.js';
 import { Browser } from '../support/browser.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
@@ -18,6 +19,6 @@ test('the console and the metrics show the held messages of a queue', requires('
   await page.shows(/600 jobs per 1\smin[\s\S]*key "<img src=x .*" blocked by message 1 for/);
   assert.equal(await page.run('document.querySelector("[data-title=held]").textContent'), '2');
   await page.checkFaults();
-  const metrics = await (await fetch(`${dispatcher.httpAddress}/metrics`)).text();
+  const metrics = await (await adminFetch(`${dispatcher.httpAddress}/metrics`)).text();
   assert.match(metrics, /^trunkline_queue_held_messages\{queue="jobs"\} 2$/m);
 });

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { ConsolePage } from '../browser/console-page.js';
+import { adminFetch } from '../support/admin-token.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';
 import { trunklineInProcess } from '../support/in-process-command.js';
@@ -36,7 +37,7 @@ test('the command line and the HTTP API invalidate the answers of one code', asy
   assert.match(await run('20'), /^3 .*does not have the option "cache"/);
   assert.match(await run('30'), /^3 .*30 is a queue/);
   const post = (code: number) =>
-    fetch(`${local.dispatcher.httpAddress}/api/do`, {
+    adminFetch(`${local.dispatcher.httpAddress}/api/do`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ do: 'invalidate', code }),

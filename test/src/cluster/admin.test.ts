@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import type { Overview } from '@trunkline/dispatcher/internal';
 import { buildCommit } from '@trunkline/dispatcher/internal/cli';
 import { ConsolePage } from '../browser/console-page.js';
+import { adminFetch } from '../support/admin-token.js';
 import { Browser } from '../support/browser.js';
 import { trunkline } from '../support/command.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
@@ -85,7 +86,7 @@ test('cluster-wide administration', requires('nats-server', 'prometheus', 'chrom
   });
 
   await t.test('one scrape returns the metrics of all nodes', async () => {
-    const input = await (await fetch(`${http}/metrics/cluster`)).text();
+    const input = await (await adminFetch(`${http}/metrics/cluster`)).text();
     assert.deepEqual(
       input.match(/^trunkline_subscribers.*/gm),
       ['a', 'b', 'c'].map((node) => `trunkline_subscribers{dispatcher="${node}",service="1"} 12`),

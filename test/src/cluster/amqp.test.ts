@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import amqplib from 'amqplib';
 import { frame, HEADER, RawClient } from '../dispatcher/amqp/raw-client.js';
+import { guestLogin } from '../support/admin-token.js';
 import { LIMIT, ProcessCluster } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -21,11 +22,17 @@ test('AMQP clients connected to nodes other than the home node', requires('nats-
   };
   const tool = (path: string) =>
     fetch(`${logged('c', 'HTTP port open').http}/api/${path}`, {
-      headers: { authorization: `Basic ${btoa('guest:guest')}` },
+      headers: { authorization: guestLogin(logged('c', 'HTTP port open').http as string) },
     });
   const [b, c] = [await connect('b'), await connect('c')];
   await b.channel.assertQueue('jobs');
   await b.channel.bindQueue('jobs', 'amq.topic', 'job.*');
+
+  await t.test('the management API of another node needs the admin token of that node', async () => {
+    const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+    assert.equal((await fetch(`${logged('c', 'HTTP port open').http}/api/queues`, { headers })).status, 401);
+    assert.equal((await tool('queues')).status, 200);
+  });
 
   await t.test('messages pass between nodes intact and in order', async () => {
     const sent = Array.from({ length: 2000 }, (_, index) => randomBytes(index === 1000 ? 12_000_000 : 1000));

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
+import { adminFetch } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { NatsServer } from '../support/nats-server.js';
 import { post } from '../support/posts.js';
@@ -120,7 +121,7 @@ test(
       (await problems()).map(({ kind, text }) => [kind, text]),
       [['link', 'on b: the link to node a is overloaded, with a backlog of 1.7 MiB in 9 posts']],
     );
-    assert.match(await (await fetch(`${url}/metrics`)).text(), /^trunkline_link_backlog_bytes{to="a"} 18\d{5}$/m);
+    assert.match(await (await adminFetch(`${url}/metrics`)).text(), /^trunkline_link_backlog_bytes{to="a"} 18\d{5}$/m);
     release();
     await until(async () => pushed() === 10 && (await problems()).length === 0, 'all events are delivered');
   },
@@ -155,7 +156,7 @@ for (const maxLinkDelay of [undefined, '2s']) {
     const { b, url, link } = await start(t, { maxLinkDelay });
     const allowance = t.mock.method(b.dispatcher.cluster!, 'linkAllowance');
     Object.assign(link.down, { rate: 100, exempt: 2000 });
-    const scrape = fetch(`${url}/metrics/cluster`).then((response) => response.text());
+    const scrape = adminFetch(`${url}/metrics/cluster`).then((response) => response.text());
     await until(() => allowance.mock.callCount() > 0, 'the usual wait is over', LIMIT);
     link.down.rate = Number.POSITIVE_INFINITY;
     const scraped = /^trunkline_node_scraped{dispatcher="a"} (\d)$/m.exec(await scrape)?.[1];

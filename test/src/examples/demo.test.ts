@@ -100,7 +100,9 @@ test('the demo uses a free HTTP port if the configured port is in use', async (c
   await running.until(() => running.out.includes('\ncode '), 'the demo prints a table');
   const port = /^HTTP port at (\S+)$/m.exec(running.out)![1]!;
   assert.notEqual(port, `http://${address}`);
-  const answer = await fetch(`${port}/api/streams?sort=-subscribers&limit=1`);
+  await running.until(() => running.out.includes(`\nWeb console: ${port}/#token=`), 'the demo prints the link');
+  const headers = { authorization: `Bearer ${/#token=(\w+)/.exec(running.out)![1]}` };
+  const answer = await fetch(`${port}/api/streams?sort=-subscribers&limit=1`, { headers });
   assert.deepEqual(((await answer.json()) as { items: { code: number }[] }).items[0]?.code, 2201);
   assert.equal(await running.kill('SIGINT'), 0);
 });

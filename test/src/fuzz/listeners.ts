@@ -7,6 +7,7 @@ import { payload, singleMessage, Type } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { type Client, connect as connectSubscriber } from '@trunkline/subscriber';
 import { REQUIREMENTS } from '../../../dispatcher/dist/peers/required-features.js';
+import { adminTokenAt } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { randomMessage } from './header.js';
 import { below, mutate, pick, randomBytes, seededRandom } from './random.js';
@@ -71,12 +72,12 @@ class FuzzTarget {
 }
 
 function requests(port: number): string[] {
-  const host = `Host: 127.0.0.1:${port}`;
+  const host = `Host: 127.0.0.1:${port}\r\nAuthorization: Bearer ${adminTokenAt(`http://127.0.0.1:${port}`)}`;
   const action = '{"do": "peek", "code": 2, "after": 0, "limit": 10}';
   const json = `Content-Type: application/json\r\nContent-Length: ${action.length}`;
   return [
     `GET /api/streams?sort=-subscribers&limit=5&where=code%20%3D%3D%201 HTTP/1.1\r\n${host}\r\n\r\n`,
-    `GET /api/stream?code=1&params=%7B%22a%22%3A1%7D HTTP/1.1\r\n${host}\r\nAuthorization: Bearer abc\r\n\r\n`,
+    `GET /api/stream?code=1&params=%7B%22a%22%3A1%7D HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nAuthorization: Bearer abc\r\n\r\n`,
     `POST /api/do HTTP/1.1\r\n${host}\r\nOrigin: http://127.0.0.1:${port}\r\n${json}\r\n\r\n${action}`,
     `POST /api/do HTTP/1.1\r\n${host}\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n10\r\n{"do": "reload"}\r\n0\r\n\r\n`,
     `GET /metrics HTTP/1.1\r\n${host}\r\nX-Forwarded-For: 1.2.3.4\r\n\r\n`,

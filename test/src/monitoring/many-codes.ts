@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { adminFetch } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 
 const BATCH = 500;
@@ -17,7 +18,7 @@ export async function callManyCodes(t: TestContext, count: number): Promise<void
   });
   const call = (first: number) =>
     Promise.allSettled(Array.from({ length: BATCH }, (_, index) => client.request(first + index)));
-  const scrape = async () => (await (await fetch(`${local.dispatcher.httpAddress}/metrics`)).text()).split('\n');
+  const scrape = async () => (await (await adminFetch(`${local.dispatcher.httpAddress}/metrics`)).text()).split('\n');
   await call(1);
   const before = await scrape();
   for (let first = 1 + BATCH; first <= count; first += BATCH) await call(first);

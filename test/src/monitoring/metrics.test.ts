@@ -5,6 +5,7 @@ import { buildCommit, dispatcherVersion } from '@trunkline/dispatcher/internal/c
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
+import { adminFetch } from '../support/admin-token.js';
 import { startAmqp } from '../support/amqp-daemon.js';
 import { logOf } from '../support/cli-daemon.js';
 import { requires } from '../support/requirements.js';
@@ -18,7 +19,7 @@ async function start(t: TestContext, more: object = {}) {
   connection.on('error', () => {});
   const channel = await connection.createConfirmChannel();
   const get = (path: string) =>
-    fetch(`${http}${path}`, {
+    adminFetch(`${http}${path}`, {
       headers: path.includes('health/') ? { authorization: `Basic ${btoa('guest:guest')}` } : {},
     });
   const view = async <T>(name: string) => (await (await get(`/api/${name}`)).json()) as T;

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { failureCauses } from '../../../dispatcher/dist/core/failure-causes.js';
+import { adminFetch } from '../support/admin-token.js';
 import { logOf, startDaemon } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
@@ -46,7 +47,7 @@ test(
   requires('prometheus'),
   async (context) => {
     const http = await busyDaemon(context);
-    const metrics = await (await fetch(`${http}/metrics`)).text();
+    const metrics = await (await adminFetch(`${http}/metrics`)).text();
     assert.equal(promtool(['check', 'metrics'], metrics), '');
     const samples = metrics.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
     const names = samples.map((line) => line.slice(0, line.lastIndexOf(' ')));
@@ -67,7 +68,7 @@ test(
   'the shipped Prometheus configuration is valid and the alert rules pass their tests',
   requires('prometheus'),
   () => {
-    promtool(['check', 'config', join(monitoring, 'prometheus.yml')]);
+    promtool(['check', 'config', '--syntax-only', join(monitoring, 'prometheus.yml')]);
     promtool(['test', 'rules', join(repository, 'test', 'fixtures', 'monitoring', 'alerts.yml')]);
   },
 );

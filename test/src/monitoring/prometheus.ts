@@ -3,6 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { adminTokenAt } from '../support/admin-token.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
 import { freePort } from '../support/process-system.js';
@@ -27,6 +28,7 @@ export async function startPrometheus(
   const changed = shipped.replace('127.0.0.1:7480', new URL(http).host).replaceAll('15s', '1s');
   writeFileSync(join(folder, 'alerts.yml'), adaptRules(readFileSync(join(monitoring, 'alerts.yml'), 'utf8')));
   writeFileSync(join(folder, 'prometheus.yml'), changed);
+  writeFileSync(join(folder, 'token'), adminTokenAt(http)!);
   const address = `127.0.0.1:${await freePort()}`;
   const child = spawn('prometheus', [
     `--config.file=${join(folder, 'prometheus.yml')}`,

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { adminFetch } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { pushed } from '../support/pushed.js';
 import { until } from '../support/wait.js';
@@ -10,7 +11,7 @@ import { callManyCodes } from './many-codes.js';
 async function start(t: TestContext, services: object[]) {
   const { address, dispatcher } = await InProcessDaemon.start(t, services, { http: '127.0.0.1:0' });
   const text = async (path: string, init?: RequestInit) =>
-    (await fetch(`${dispatcher.httpAddress}${path}`, init)).text();
+    (await adminFetch(`${dispatcher.httpAddress}${path}`, init)).text();
   const values = async (pattern: RegExp) =>
     (await text('/metrics')).split('\n').flatMap((line) => (pattern.test(line) ? Number(line.split(' ').at(-1)) : []));
   return { address, text, values };

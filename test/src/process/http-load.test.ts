@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { adminHeaders } from '../support/admin-token.js';
 import { RawHttp, requestText, statusOf, WEB_SOCKET_HEADERS } from '../support/raw-http.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -20,7 +21,8 @@ test('health checks and metrics answer at the limit of open files', requires('sh
   const portOf = (address: unknown) => Number(new URL(String(address)).port);
   const port = portOf(http);
   const page = requestText('GET /trunkline', WEB_SOCKET_HEADERS);
-  const status = (path: string) => statusOf(t, port, requestText(`GET ${path}`, { connection: 'close' }));
+  const status = (path: string) =>
+    statusOf(t, port, requestText(`GET ${path}`, { connection: 'close', ...adminHeaders(http) }));
   for (const address of [...(logged('amqp') as string[]), logged('address'), http]) {
     const silent = Array.from({ length: 150 }, () => new RawHttp(t, portOf(address), ''));
     await until(() => silent.filter(({ socket }) => socket.closed).length >= 70, `${address} is at the limit`);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { adminFetch } from '../support/admin-token.js';
 import { logOf, temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand, repository } from '../support/command.js';
 import { quiet } from '../support/in-process-daemon.js';
@@ -48,7 +49,7 @@ export async function servePages(t: TestContext, count: number): Promise<void> {
   await daemon.until(() => responders.length === 1, 'the provider has the shared request');
   responders[0]!();
   await daemon.until(() => received === count, 'every page has received the response');
-  const metrics = await (await fetch(`${http}/metrics`)).text();
+  const metrics = await (await adminFetch(`${http}/metrics`)).text();
   assert.match(metrics, new RegExp(`^trunkline_subscribers\\{.*\\} ${count}$`, 'm'));
   // On a busy machine, an attempt can time out before it reaches the dispatcher.
   const isRefused = async () => {

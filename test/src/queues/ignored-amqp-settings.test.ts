@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import amqplib from 'amqplib';
+import { guestLogin } from '../support/admin-token.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 
 async function start(t: TestContext, definitions = {}) {
@@ -37,7 +38,7 @@ test('a declaration of a configured queue warns once of each ignored argument', 
 test('definitions, the management API and policies warn too, and a stored policy at every startup', async (t) => {
   const { local, warnings } = await start(t, { queues: [{ name: 'orders', arguments: { 'x-message-ttl': 5 } }] });
   const put = async (path: string, body: object) => {
-    const headers = { 'content-type': 'application/json', authorization: `Basic ${btoa('guest:guest')}` };
+    const headers = { 'content-type': 'application/json', authorization: guestLogin(local.dispatcher.httpAddress!) };
     const request = { method: 'PUT', headers, body: JSON.stringify(body) };
     const response = await fetch(`${local.dispatcher.httpAddress}/api/${path}`, request);
     assert.ok(response.ok, await response.text());

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Client } from '@trunkline/subscriber';
 import type { GetMessage } from 'amqplib';
+import { adminFetch } from '../support/admin-token.js';
 import { QUICK_RETRY } from '../support/quick-retry.js';
 import { until } from '../support/wait.js';
 import { type PublishOptions, type QueueInterface, type SharedQueue, type Site, startSite } from './interfaces.js';
@@ -249,7 +250,7 @@ test('the health metrics cover the limits of AMQP queues, and ignore a queue tha
     for (const priority of [0, 1, 2]) channel.sendToQueue(name, Buffer.from('job'), { priority });
   await channel.waitForConfirms();
   const metric = async (name: string, queue: string) => {
-    const text = await (await fetch(`${http}/metrics`)).text();
+    const text = await (await adminFetch(`${http}/metrics`)).text();
     return Number(new RegExp(`^trunkline_queue_${name}{queue="${queue}"} (.*)`, 'm').exec(text)?.[1]);
   };
   assert.equal(await metric('fill_ratio', 'limited'), 0.75);

@@ -3,6 +3,7 @@ import type { TestContext } from 'node:test';
 import { connect as connectPublisher, type Provider } from '@trunkline/publisher';
 import { type Client, connect } from '@trunkline/subscriber';
 import amqplib, { type ChannelModel, type ConfirmChannel } from 'amqplib';
+import { adminFetch, guestLogin } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
 
@@ -136,7 +137,7 @@ interface ManagementMessage {
 function overHttp(http: string): QueueInterface {
   const post = async (path: string, body: object, headers = {}) => {
     const request = { body: JSON.stringify(body), headers: { 'content-type': 'application/json', ...headers } };
-    const response = await fetch(`${http}/api/${path}`, { method: 'POST', ...request });
+    const response = await adminFetch(`${http}/api/${path}`, { method: 'POST', ...request });
     const text = await response.text();
     assert.ok(response.ok, text);
     return JSON.parse(text) as unknown;
@@ -152,7 +153,7 @@ function overHttp(http: string): QueueInterface {
       return response.ok;
     },
     async take({ name }, outcome = 'ack') {
-      const login = { authorization: `Basic ${btoa('guest:guest')}` };
+      const login = { authorization: guestLogin(http) };
       const fields = { ackmode: `ack_requeue_${outcome === 'requeue'}` };
       let got: ManagementMessage[] = [];
       await until(async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/publisher';
+import { adminFetch } from '../support/admin-token.js';
 import { quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -36,7 +37,7 @@ test(
     await cluster.roles({ b: 'home' });
     await cluster.problem('b', /code 1 is not fully applied/);
     await cluster.problem('b', /code 2 is not fully applied/);
-    const metrics = await (await fetch(`${cluster.http('b')}/metrics`)).text();
+    const metrics = await (await adminFetch(`${cluster.http('b')}/metrics`)).text();
     assert.match(metrics, /^trunkline_configuration_problems\{kind="conflict"\} 2$/m);
     assert.deepEqual([await cluster.depth('b', 1), await cluster.depth('b', 2)], [5, 0]);
   },

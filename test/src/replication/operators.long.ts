@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { adminFetch } from '../support/admin-token.js';
 import { trunkline } from '../support/command.js';
 import { LIMIT } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
@@ -65,7 +66,7 @@ test('replicated queues survive their operators', requires('nats-server'), async
     await system.configure('b', { home: ['a'] });
     await b.startDispatcher();
     await system.problem('b', /data directory is not used/);
-    const metrics = await (await fetch(`${system.http('b')}/metrics`)).text();
+    const metrics = await (await adminFetch(`${system.http('b')}/metrics`)).text();
     assert.match(metrics, /^trunkline_configuration_problems\{kind="unused_store"\} 1$/m);
     await system.stop('b');
     await system.start('b');

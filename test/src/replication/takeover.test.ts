@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Provider } from '@trunkline/publisher';
 import type { QueueMessage } from '@trunkline/subscriber';
+import { adminFetch, guestLogin } from '../support/admin-token.js';
 import { FaultyProxy } from '../support/faulty-proxy.js';
 import { LIMIT } from '../support/process-cluster.js';
 import { QUICK_RETRY } from '../support/quick-retry.js';
@@ -120,7 +121,7 @@ test('replicated queues move to another node', requires('nats-server'), async (t
       channel.publish('orders', 'order.new', Buffer.from(node), { persistent: true });
       await channel.waitForConfirms();
       await connection.close();
-      const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+      const headers = { authorization: guestLogin(system.http(node)) };
       const get = async (path: string) => (await fetch(`${system.http(node)}/api/${path}`, { headers })).json();
       const { leader, members, online } = (await get('queues/%2F/billing')) as Record<string, unknown>;
       const names = ['trunkline@a', 'trunkline@b', 'trunkline@c'];
@@ -147,7 +148,7 @@ test('replicated queues move to another node', requires('nats-server'), async (t
     const hasSize = async () =>
       (await d.list<CopyRow>('nodes')).some(({ node, logBytes, lag }) => node === 'c' && logBytes > 0 && lag === 0);
     await system.until(hasSize, 'the standby reports the size of the log');
-    const metrics = await (await fetch(`${system.http('b')}/metrics`)).text();
+    const metrics = await (await adminFetch(`${system.http('b')}/metrics`)).text();
     for (const line of [
       'home 1',
       'homes 1',

@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Client } from '@trunkline/subscriber';
+import { adminFetch } from '../support/admin-token.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
@@ -29,7 +30,7 @@ test('a standby takes over without a full bucket, and a source without a runner 
   const { local, client } = await startSources(t, sources, services, { http: '127.0.0.1:0' });
   assert.ok(local.logged.some(({ msg }) => /does not run the source.*needs "trunkline sources"/.test(String(msg))));
   const hasRunners = async (active: number, standby: number) => {
-    const metrics = await (await fetch(`${local.daemon.httpAddress}/metrics`)).text();
+    const metrics = await (await adminFetch(`${local.daemon.httpAddress}/metrics`)).text();
     const has = (state: string, count: number) => metrics.includes(`_${state}_runners{source="api"} ${count}\n`);
     return has('active', active) && has('standby', standby);
   };

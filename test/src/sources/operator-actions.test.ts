@@ -4,6 +4,7 @@ import { type TestContext, test } from 'node:test';
 import type { Client } from '@trunkline/subscriber';
 import { resumeSource } from '../../../dispatcher/dist/admin/actions/resume-source.js';
 import { Ledger } from '../../../dispatcher/dist/sources/ledger.js';
+import { adminFetch } from '../support/admin-token.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
@@ -43,7 +44,7 @@ async function startPaused(t: TestContext) {
 
 test('resume-source lifts a pause for good, and restores the pace', async (t) => {
   const { local, client, banned, seen } = await startPaused(t);
-  const metrics = await (await fetch(`${local.daemon.httpAddress}/metrics`)).text();
+  const metrics = await (await adminFetch(`${local.daemon.httpAddress}/metrics`)).text();
   assert.match(metrics, /^trunkline_source_pace_ratio\{source="api"\} 0\.5$/m);
   await assert.rejects(ask(client, { do: 'resumeSource', code: 3 }), /no service with a source has the code 3/);
   banned.clear();

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { adminFetch } from '../support/admin-token.js';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { isAlive, type RunningCommand, trunkline } from '../support/command.js';
 import { until } from '../support/wait.js';
@@ -127,7 +128,7 @@ test('the sources process needs no token, and its figures appear in the command 
   assert.match(listing.out, /^sources +static +yes/m);
   assert.match(listing.out, /^api +http +sources +1 +0 +\d+ +\d+% +\d+ +100% +\d+ ?m?s +[01] +0 +0$/m);
   const { http } = logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!;
-  const metrics = await (await fetch(`${http}/metrics`)).text();
+  const metrics = await (await adminFetch(`${http}/metrics`)).text();
   for (const name of ['requests_total', 'not_modified_total', 'streams', 'budget_left']) {
     assert.match(metrics, new RegExp(`^trunkline_source_${name}\\{source="api"\\} [1-9]`, 'm'));
   }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { adminFetch } from '../support/admin-token.js';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { until } from '../support/wait.js';
@@ -73,7 +74,7 @@ test('a planted secret appears in no log, view, metric or status reason', async 
     places.set(show, (await client.request(0, { params: { show } })).text());
   }
   const { http } = logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!;
-  places.set('metrics', await (await fetch(`${http}/metrics`)).text());
+  places.set('metrics', await (await adminFetch(`${http}/metrics`)).text());
   const reload = trunkline(t, ['reload', '--dispatcher', daemon.address]);
   assert.equal(await reload.exited, 0);
   await daemon.stop();

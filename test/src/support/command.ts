@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { followLog } from './admin-token.js';
 import { until } from './wait.js';
 
 export const repository = fileURLToPath(new URL('../../../', import.meta.url));
@@ -49,6 +50,7 @@ export class RunningCommand extends CommandOutput {
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.err += text;
     });
+    child.stderr?.on('data', followLog());
     this.exited = new Promise((resolve) => {
       child.once('close', (code, signal) => {
         this.ended = signal ?? code ?? -1;

@@ -5,6 +5,7 @@ import { Daemon } from '@trunkline/dispatcher';
 import { silentLog } from '@trunkline/proto/internal';
 import type { ConnectOptions } from '@trunkline/proto/internal/connect';
 import { pino } from 'pino';
+import { noteConsoleUrl } from './admin-token.js';
 import './bundled-sources.js';
 import { temporaryFolder, withShortDrain } from './cli-daemon.js';
 
@@ -40,6 +41,7 @@ export class InProcessDaemon {
   async run(): Promise<void> {
     const log = pino({ base: null }, { write: (line: string) => void this.logged.push(JSON.parse(line)) });
     this.daemon = await Daemon.start({ file: this.file, log });
+    noteConsoleUrl(this.daemon.consoleUrl);
   }
 
   get address(): string {

@@ -34,6 +34,8 @@ import { type MemoryLink, MemoryNetwork, MemoryRuntime } from './memory-link.js'
 import { SimulatedDisk } from './simulated-store.js';
 
 export const ADDRESS = 'tcp://127.0.0.1:7400';
+/** Takes the place of the token that a daemon generates. */
+export const ADMIN_TOKEN = 'admin-token';
 /** Prefix of the addresses at which the nodes of a `MemoryCluster` connect to each other. */
 export const NODE_SCHEME = 'node://';
 const text = new TextDecoder();
@@ -272,7 +274,7 @@ export class MemoryDispatcher {
     const store = configuration.dataDirectory === undefined ? {} : { store: this.disk.attach() };
     const date = () => this.date;
     const more = { date, readQueueOptions, credentials: new Credentials(), daemon: {}, ...store };
-    return { context, transport, configuration, handlers, log: silentLog, ...more };
+    return { context, transport, configuration, handlers, log: silentLog, adminToken: ADMIN_TOKEN, ...more };
   }
 
   /** The dispatcher that subscribes at providers and stores the queues. */

@@ -3,7 +3,9 @@ import type { TestContext } from 'node:test';
 import { silentLog } from '@trunkline/proto/internal';
 import { type HttpLimits, HttpServer, httpLimits } from '../../../dispatcher/dist/http/index.js';
 import type { HttpDefinition } from '../../../dispatcher/dist/routing/configuration.js';
-import { MemoryDispatcher } from './memory-dispatcher.js';
+import { isOpen } from '../../../dispatcher/dist/routing/plan/clients.js';
+import { adminHeaders, noteConsoleUrl } from './admin-token.js';
+import { ADMIN_TOKEN, MemoryDispatcher } from './memory-dispatcher.js';
 
 export interface HttpReply {
   readonly status: number;
@@ -43,6 +45,7 @@ export class MemoryHttpDispatcher {
     } as const;
     const server = await HttpServer.listen(definition, made.dispatcher, silentLog, { ...httpLimits, ...limits });
     context.after(() => server.close());
+    noteConsoleUrl(isOpen(made.configuration) ? `${server.address}/#token=${ADMIN_TOKEN}` : server.address);
     return new MemoryHttpDispatcher(made, server);
   }
 
@@ -50,8 +53,9 @@ export class MemoryHttpDispatcher {
     return Number(new URL(this.server.address).port);
   }
 
-  /** Sends an HTTP request. Unlike `fetch`, this method can set any header, including `host`. */
-  request(path: string, { method = 'GET', headers = {}, body }: RequestOptions = {}): Promise<HttpReply> {
+  /** Sends an HTTP request, with the admin token if there is one. Unlike `fetch`, it can set any header, including `host`. */
+  request(path: string, { method = 'GET', headers: given, body }: RequestOptions = {}): Promise<HttpReply> {
+    const headers = { ...adminHeaders(this.server.address), ...given };
     return new Promise((resolve, reject) => {
       const asked = request({ host: '127.0.0.1', port: this.port, path, method, headers, agent: false }, (response) => {
         let text = '';
@@ -60,8 +64,7 @@ export class MemoryHttpDispatcher {
         });
         response.on('error', reject);
         response.on('end', () => {
-          const { statusCode: status = 0, headers: given } = response;
-          resolve({ status, headers: given, text, json: () => JSON.parse(text) });
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, text, json: () => JSON.parse(text) });
         });
       });
       asked.on('error', reject).end(body);

@@ -112,6 +112,6 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
 process.on('exit', () => backend?.kill('SIGKILL'));
 steps = steps.then(restartBackend);
 console.log(`Page:       ${vite.resolvedUrls?.local[0]}
-Console:    ${daemon.httpAddress}
+Console:    ${daemon.httpAddress}/#token=${backendToken}
 Dispatcher: ${daemon.address}
 Token:      ${backendToken}`);

@@ -133,7 +133,7 @@ export const views: Readonly<Record<string, View>> = {
 
 /** Returns the caller's identity and permissions. The console uses the permissions to hide unavailable actions. */
 function callerView(dispatcher: AdminContext, caller: Caller): object {
-  const { tokens, cluster, configuration, version, commit, core, startedAt } = dispatcher;
+  const { cluster, configuration, version, commit, core, startedAt } = dispatcher;
   const { name = '', role } = caller.principal ?? {};
   const adminQueues = role?.listedQueues ?? [];
   return {
@@ -141,7 +141,7 @@ function callerView(dispatcher: AdminContext, caller: Caller): object {
     role: role?.name ?? '',
     session: caller.session ?? 0,
     node: cluster?.self,
-    rights: rights.filter((right) => may(caller, right, tokens)),
+    rights: rights.filter((right) => may(caller, right)),
     ...(adminQueues.length > 0 && { adminQueues }),
     dispatcher: { name: configuration.name ?? '', version, commit, uptimeMs: Math.round(core.now() - startedAt) },
   };

@@ -2,6 +2,8 @@ import { TrunklineError } from '@trunkline/proto';
 import type { Caller } from '../../admin/index.js';
 import type { NodeCalls } from '../../cluster/rpc/node-calls.js';
 import type { ApiResponse, RemoteApi, RemoteLogin } from '../../http/management-api.js';
+import { isOpen } from '../../routing/plan/clients.js';
+import { GUEST } from '../login.js';
 import { failure, logInManagementClient } from './management.js';
 import type { ManagementContext } from './operation.js';
 
@@ -29,7 +31,10 @@ export function forwardingManagementApi(subject: ManagementContext, calls: NodeC
       return login;
     },
     async answer({ login, query, caller: { principal: _, ...caller }, ...rest }) {
-      const shown = { name: login.name, password: passwords.get(login)! };
+      // Each node has its own admin token, so only this node can check it. `caller` carries the result.
+      const shown = isOpen(subject.configuration)
+        ? { name: GUEST, password: GUEST }
+        : { name: login.name, password: passwords.get(login)! };
       const request: ForwardedRequest = { ...rest, ...shown, query: String(query), caller };
       try {
         return JSON.parse(await calls.callWithText(home(), 'management', JSON.stringify(request))) as ApiResponse;

@@ -77,7 +77,8 @@ export class ManagementApi implements RemoteApi {
     const atQueue = operation.staysInQueue === undefined ? caller : callerAtQueue(caller, this.codeOf(names));
     const acting = atQueue !== caller && operation.staysInQueue!(read()) ? atQueue : caller;
     const { role } = actorOf(acting);
-    authorize(acting, operation.right, subject.tokens);
+    const isOpenCheck = operation.isHealthCheck === true && caller.barred === 'noAdminToken';
+    if (!isOpenCheck) authorize(acting, operation.right);
     if (operation.ignoresFilter === true) checkUnfiltered(role, operation.right);
     const given = read();
     const inputs = operation.inputs ?? {};

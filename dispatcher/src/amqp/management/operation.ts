@@ -17,7 +17,6 @@ export interface ManagementContext {
   readonly cluster?: OperatedCluster | undefined;
   readonly core: Core;
   readonly configuration: Configuration;
-  readonly tokens: readonly string[];
   readonly startedAt: number;
 }
 
@@ -46,6 +45,8 @@ export interface ManagementRequest {
 /** The handler for one HTTP method of a management API route. */
 export interface ManagementOperation {
   readonly right: 'view' | 'queues' | 'kick';
+  /** Whether `guest` may run the operation without the admin token. */
+  readonly isHealthCheck?: true;
   /** Whether the operation can show, delete or move any message of a queue, which a role with a filter may not do. */
   readonly ignoresFilter?: true;
   /** Whether the operation affects only the queue in its path, so that a role may run it by listing that queue. */

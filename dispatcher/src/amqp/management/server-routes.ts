@@ -13,7 +13,7 @@ import { list, mapped, refused } from './route-helpers.js';
 import { channelRow, connectionRow, consumerRow, consumersOf, type ManagementRow, vhostRow } from './rows.js';
 
 const parameters = refused('runtime parameters and virtual host limits are not supported');
-const ok: ManagementOperation = { right: 'view', run: () => ({ status: 'ok' }) };
+const ok: ManagementOperation = { right: 'view', isHealthCheck: true, run: () => ({ status: 'ok' }) };
 
 function overview({ broker, subject, nodes }: ManagementRequest): object {
   const totals = { messages: 0, messages_ready: 0, messages_unacknowledged: 0 };
@@ -71,6 +71,7 @@ async function alarmsOf({ broker, subject }: ManagementRequest): Promise<string[
 /** RabbitMQ's older health check, which many load balancers and probes still use. */
 const nodeCheck: ManagementOperation = {
   right: 'view',
+  isHealthCheck: true,
   async run(request) {
     const { leader, members, online } = request.nodes;
     const [node = leader] = request.names;
@@ -87,6 +88,7 @@ const nodeCheck: ManagementOperation = {
  */
 const alarmCheck = (scope: string): ManagementOperation => ({
   right: 'view',
+  isHealthCheck: true,
   async run(request) {
     const resources = await alarmsOf(request);
     if (resources.length === 0) return { status: 'ok' };

@@ -55,7 +55,11 @@ export function* connectionFindings(file: ValidFile): Generator<Finding> {
   const listeners = listenersOf(configuration);
   const hasAllowlist = curve?.allowedKeys !== undefined && listeners.every(({ usesCurve }) => usesCurve);
   if (isOpen(configuration) && !hasAllowlist)
-    yield { name: 'no-authentication', at: [], message: 'every client has full access: set "access"' };
+    yield {
+      name: 'no-authentication',
+      at: [],
+      message: 'every local client can read and write everything: set "access"',
+    };
   for (const { listener, at, address, isEncrypted, remedy } of listeners) {
     if (isEncrypted || !isPublic(address)) continue;
     const message = `tokens and data reach this port from other machines without encryption: ${remedy}`;

@@ -236,7 +236,9 @@ export const accessSection = section('[Roles, credentials and the audit log](con
         'An scrypt hash from `trunkline password`, or a "password_hash" from the definitions of RabbitMQ.',
       ).required(),
       role: roleName('Role granted to the user.').required(),
-      localOnly: flag('Whether the user may log in only from a loopback address, like "guest" in RabbitMQ.').with({
+      localOnly: flag(
+        'Whether the user may log in only over AMQP from a loopback address, and not to the management API.',
+      ).with({
         default: false,
       }),
     },

@@ -11,7 +11,7 @@ export interface Clients {
   readonly after: RoleDefinition | undefined;
 }
 
-/** Whether authentication is disabled, so that every client has full access. */
+/** Whether authentication is disabled, so that every client is admitted. */
 export const isOpen = ({ tokens, access }: Configuration): boolean => tokens.length === 0 && access === undefined;
 
 /** Returns the names of the roles that a JWT can have. */

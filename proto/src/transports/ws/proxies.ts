@@ -50,8 +50,9 @@ export class TrustedProxies {
   }
 
   /**
-   * Whether a request comes directly from a process on this machine, as far as the request shows. Without any
-   * configuration, nginx gives itself away by using HTTP/1.0, and HAProxy by passing on the client's Host header.
+   * Whether a request comes directly from a process on this machine, as far as the request shows. HAProxy gives
+   * itself away by passing on the client's Host header, and nginx before 1.29.7 by using HTTP/1.0. A later nginx can
+   * look local, so use the result only to refuse a request, and never to grant an admin right.
    */
   isLocal({ socket, headers, httpVersion }: IncomingMessage): boolean {
     const { peer, isTrusted } = this.peerOf(socket);

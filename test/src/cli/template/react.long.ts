@@ -118,7 +118,7 @@ async function develop(t: TestContext, folder: string): Promise<void> {
   await t.test('the development login does not sign with the secret of the environment', async () => {
     const session = await fetch(`${url}api/session`, { headers: { cookie: 'development_user=ada' } });
     const { token } = (await session.json()) as { token: string };
-    const dispatcher = /Console: +(\S+)/.exec(dev.out)![1];
+    const dispatcher = /Console: +(\S+)\/#token=\w+/.exec(dev.out)![1];
     const statusWith = async (jwt: string) => {
       const response = await fetch(`${dispatcher}/services/inbox/stream`, {
         headers: { authorization: `Bearer ${jwt}` },

@@ -94,10 +94,10 @@ test('two named tokens with the same password keep their own roles, and need a u
   await closed;
 });
 
-test('a user with localOnly is rejected from other addresses and through a proxy', async (t) => {
+test('a user with localOnly is rejected from other addresses and by the management API', async (t) => {
   const { local, logIn, manage } = await start(t, { roles, users: [user('guest', hashes.md5, { localOnly: true })] });
   await (await logIn('guest')).close();
-  assert.equal(await manage('guest'), 200);
+  assert.equal(await manage('guest'), 401, 'a request that looks local may come from a proxy');
   assert.equal(await manage('guest', PASSWORD, { 'x-forwarded-for': '192.0.2.1' }), 401);
   for (const address of ['192.0.2.1', '::1234', '']) {
     assert.ok(

@@ -9,7 +9,7 @@ import { Timeline } from '../../../../dispatcher/dist/core/timeline.js';
 import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
 import { settled, startQueueSystem } from '../../support/memory-queue-system.js';
 
-const operator = { via: 'http', name: 'test', authenticated: false, local: true } as const;
+const operator = { via: 'http', name: 'test' } as const;
 const metrics = { backlog: 'level', cpu: 'peak' } as const;
 
 test('a series keeps an hour of samples and a day of averages and peaks', () => {

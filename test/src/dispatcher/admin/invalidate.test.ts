@@ -6,7 +6,7 @@ import { CENTRE, CODE, EDGE, observe, standalone } from '../../support/topologie
 
 type Topology = Awaited<ReturnType<typeof standalone>>;
 
-const OPERATOR = { via: 'session', name: 'operator', authenticated: true, local: true } as const;
+const OPERATOR = { via: 'session', name: 'operator' } as const;
 
 const centreOf = ({ system }: Topology) => system.dispatchers.get(CENTRE)!;
 

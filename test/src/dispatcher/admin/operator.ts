@@ -14,7 +14,7 @@ export interface Answer {
   readonly next?: string;
 }
 
-const caller: Caller = { via: 'session', name: 'operator', authenticated: true, local: true };
+const caller: Caller = { via: 'session', name: 'operator' };
 
 /** Sends a request directly to the admin API and parses the response. */
 export async function ask<T = Answer>({ dispatcher }: MemoryDispatcher, params: object): Promise<T> {

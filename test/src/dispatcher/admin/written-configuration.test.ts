@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { writtenConfiguration } from '../../../../dispatcher/dist/config/written.js';
+import { adminFetch } from '../../support/admin-token.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 
 const written = (text: string) => writtenConfiguration(new TextEncoder().encode(text));
@@ -47,7 +48,7 @@ test('the configuration view has every section, and follows a reload', async (t)
   const file = { listen: ['tcp://127.0.0.1:0'], ...more, name: 'staging', drain: '5s', services: [] };
   local.write(file);
   assert.deepEqual((await local.daemon.reloadOrThrow()).diff.live, ['name']);
-  const shown = await (await fetch(`${local.dispatcher.httpAddress}/api/configuration`)).json();
+  const shown = await (await adminFetch(`${local.dispatcher.httpAddress}/api/configuration`)).json();
   assert.deepEqual(shown, { ...(shown as object), written: file });
   assert.match(JSON.stringify({ ...(shown as object), written: null }), /"amqp":\{.*"sessionsPerSecond":4321/);
 });

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { silentLog } from '@trunkline/proto/internal';
 import { actions, views } from '../../../../dispatcher/dist/admin/index.js';
 import { HttpServer } from '../../../../dispatcher/dist/http/index.js';
+import { ADMIN_TOKEN } from '../../support/memory-dispatcher.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { until } from '../../support/wait.js';
 import { ask } from '../admin/operator.js';
@@ -90,7 +91,9 @@ test('a live view streams one JSON line per update until the client disconnects'
   socket.setEncoding('utf8').on('data', (part: string) => {
     text += part;
   });
-  socket.write(`GET /api/services?every=1s HTTP/1.1\r\nHost: localhost:${port.port}\r\n\r\n`);
+  socket.write(
+    `GET /api/services?every=1s HTTP/1.1\r\nHost: localhost:${port.port}\r\nAuthorization: Bearer ${ADMIN_TOKEN}\r\n\r\n`,
+  );
   const lines = () => text.split('\n').filter((line) => line.startsWith('{"items"'));
   for (let count = 1; count <= 3; count++) {
     await until(() => lines().length >= count, `update ${count} arrives`);
@@ -123,7 +126,7 @@ test('the OpenAPI document lists every view with its inputs, and every action', 
 function slowClient(context: TestContext, port: MemoryHttpDispatcher, text: string): Socket {
   const socket = connect(port.port, '127.0.0.1').on('error', () => {});
   context.after(() => socket.destroy());
-  socket.pause().write(text.replace('HOST', `localhost:${port.port}`));
+  socket.pause().write(text.replace('HOST', `localhost:${port.port}\r\nAuthorization: Bearer ${ADMIN_TOKEN}`));
   return socket;
 }
 

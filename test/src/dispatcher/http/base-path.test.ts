@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
+import { adminFetch, guestLogin } from '../../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 
 const http = { address: '127.0.0.1:0', basePath: '/ops/bus/' };
@@ -10,13 +11,13 @@ test('every part of the HTTP port works under a base path', async (t) => {
   const base = local.dispatcher.httpAddress!;
   assert.match(base, /^http:\/\/127\.0\.0\.1:\d+\/ops\/bus$/);
   for (const path of ['/healthz', '/readyz', '/metrics', '/api/status', '/api/status?every=1s', '/example/']) {
-    const response = await fetch(base + path);
+    const response = await adminFetch(base + path);
     await response.body?.cancel();
     assert.equal(response.status, 200, path);
   }
   const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"do":"kick","session":9}' };
-  assert.equal((await fetch(`${base}/api/do`, post)).status, 200);
-  const headers = { authorization: `Basic ${btoa('guest:guest')}` };
+  assert.equal((await adminFetch(`${base}/api/do`, post)).status, 200);
+  const headers = { authorization: guestLogin(base) };
   assert.equal((await fetch(`${base}/api/queues/%2F`, { headers })).status, 200);
   const document = (await (await fetch(`${base}/openapi.json`)).json()) as { servers: unknown };
   assert.deepEqual(document.servers, [{ url: '/ops/bus' }]);

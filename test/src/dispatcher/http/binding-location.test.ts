@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { guestLogin } from '../../support/admin-token.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 
 test('the management API answers a new binding with a Location that addresses the binding', async (t) => {
   const http = { address: '127.0.0.1:0', basePath: '/bus' };
   const local = await InProcessDaemon.start(t, [], { http, amqp: { address: '127.0.0.1:0' } });
   const api = `${local.dispatcher.httpAddress}/api/`;
-  const headers = { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' };
+  const headers = { authorization: guestLogin(api), 'content-type': 'application/json' };
   const send = (method: string, url: string, body?: object) =>
     fetch(url, { method, headers, body: JSON.stringify(body) ?? null });
   await send('PUT', `${api}queues/%2F/a%3Ab`, {});

@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { ADMIN_TOKEN } from '../../support/memory-dispatcher.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { RawHttp, requestText, statusOf, WEB_SOCKET_HEADERS } from '../../support/raw-http.js';
 import { until } from '../../support/wait.js';
 
 const services = [{ code: 100 }];
-const liveView = requestText('GET /api/status?every=1s');
+const ADMIN = { authorization: `Bearer ${ADMIN_TOKEN}` };
+const liveView = requestText('GET /api/status?every=1s', ADMIN);
 const healthCheck = requestText('GET /healthz');
 
 test('health checks accept any Host header, no Host header and OPTIONS', async (t) => {
@@ -32,7 +34,7 @@ test('WebSocket connections do not count against the limits for HTTP connections
     pages.push(new RawHttp(t, port, requestText('GET /trunkline', WEB_SOCKET_HEADERS)));
     assert.deepEqual(await pages[count]!.statuses(), [101]);
   }
-  assert.equal(await statusOf(t, port, requestText('GET /api/status')), 200);
+  assert.equal(await statusOf(t, port, requestText('GET /api/status', ADMIN)), 200);
   assert.ok(pages.every(({ socket }) => !socket.closed));
 });
 
@@ -44,11 +46,14 @@ test('health checks and metrics answer while live views and silent connections f
   await until(() => silent.filter(({ socket }) => socket.closed).length >= 15, 'the oldest connections are closed');
   assert.equal(await statusOf(t, port, liveView), 503);
   for (const path of ['/healthz', '/readyz', '/metrics']) {
-    assert.equal(await statusOf(t, port, requestText(`GET ${path}`)), 200, path);
+    assert.equal(await statusOf(t, port, requestText(`GET ${path}`, ADMIN)), 200, path);
   }
   assert.ok(views.every(({ socket }) => !socket.closed));
   views[0]!.socket.destroy();
-  await until(async () => (await statusOf(t, port, requestText('GET /api/status'))) === 200, 'a request fits again');
+  await until(
+    async () => (await statusOf(t, port, requestText('GET /api/status', ADMIN))) === 200,
+    'a request fits again',
+  );
 });
 
 test('idle keep-alive connections stay open beyond the limits on requests and sockets', async (t) => {
@@ -89,12 +94,14 @@ test('metrics answer when other requests have used up the rate limit of the addr
 test('an offer to upgrade to HTTP/2 is ignored, also with a body and on a reused connection', async (t) => {
   const { port } = await MemoryHttpDispatcher.open(t, services);
   const offer = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABkAAQCAAAAAAIAAAAA' };
-  const action = requestText('POST /api/do', offer, '{"do":"kick","session":9}');
-  const client = new RawHttp(t, port, requestText('GET /metrics', offer));
+  const action = requestText('POST /api/do', { ...ADMIN, ...offer }, '{"do":"kick","session":9}');
+  const client = new RawHttp(t, port, requestText('GET /metrics', { ...ADMIN, ...offer }));
   await client.statuses(1);
   client.socket.write(action);
   await client.statuses(2);
-  client.socket.write(requestText('POST /api/do', { ...offer, expect: '100-continue' }, 'x'.repeat(25)).slice(0, -25));
+  client.socket.write(
+    requestText('POST /api/do', { ...ADMIN, ...offer, expect: '100-continue' }, 'x'.repeat(25)).slice(0, -25),
+  );
   await client.statuses(3);
   client.socket.write(action.slice(-25));
   assert.deepEqual(await client.statuses(4), [200, 200, 100, 200]);
@@ -103,9 +110,9 @@ test('an offer to upgrade to HTTP/2 is ignored, also with a body and on a reused
 test('pipelined requests are answered in order', async (t) => {
   const { port } = await MemoryHttpDispatcher.open(t, services);
   const round = [
-    requestText('GET /metrics'),
+    requestText('GET /metrics', ADMIN),
     requestText('GET /nowhere'),
-    requestText('POST /api/do', {}, '{"do":"kick","session":9}'),
+    requestText('POST /api/do', ADMIN, '{"do":"kick","session":9}'),
     requestText('GET /healthz', { expect: 'nothing' }),
     requestText('GET /healthz'),
   ];
@@ -144,5 +151,5 @@ test('a live view tells nginx not to buffer the response', async (t) => {
 test('accepts request headers that hold a token of 16 KB as an HTTP Basic password', async (t) => {
   const http = await MemoryHttpDispatcher.open(t, services);
   const headers = { authorization: `Basic ${btoa(`user:${'t'.repeat(16 * 1024)}`)}`, cookie: 'c'.repeat(8000) };
-  assert.equal((await http.request('/api/status', { headers })).status, 200);
+  assert.equal((await http.request('/openapi.json', { headers })).status, 200);
 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { test } from 'node:test';
 import { TrustedProxies } from '@trunkline/proto/internal/node';
+import { adminHeaders } from '../../support/admin-token.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
 import { requestText, statusOf, WEB_SOCKET_HEADERS } from '../../support/raw-http.js';
@@ -58,7 +59,7 @@ test('requests from nginx or HAProxy without forwarding headers, or from a trust
   const local = await InProcessDaemon.start(t, [], { ...listeners, http });
   const [httpPort, wsPort] = portsOf(local) as [number, number];
   const statuses = async (change: (text: string) => string) => [
-    await statusOf(t, httpPort, change(requestText('GET /api/status'))),
+    await statusOf(t, httpPort, change(requestText('GET /api/status', adminHeaders(local.daemon.httpAddress!)))),
     await statusOf(t, httpPort, change(requestText('GET /trunkline', WEB_SOCKET_HEADERS))),
     await statusOf(t, wsPort, change(requestText('GET /trunkline', WEB_SOCKET_HEADERS))),
   ];

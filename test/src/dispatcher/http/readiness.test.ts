@@ -9,6 +9,7 @@ import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectClient, type QueueMessage } from '@trunkline/subscriber';
 import { pino } from 'pino';
+import { adminFetch } from '../../support/admin-token.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { MemoryHttpDispatcher } from '../../support/memory-http-dispatcher.js';
@@ -92,7 +93,7 @@ test('during shutdownDelay, a dispatcher is not ready, serves everything and end
   idle.write('GET /healthz HTTP/1.1\r\n\r\n');
   await once(idle, 'data');
   const ask = async (path: string) => {
-    const { status, headers, body } = await fetch(httpAddress + path);
+    const { status, headers, body } = await adminFetch(httpAddress + path);
     await body?.cancel();
     return `${status} ${headers.get('connection')}`;
   };

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { guestLogin } from '../../support/admin-token.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
 import { until } from '../../support/wait.js';
 import { method, publish, RawClient } from '../amqp/raw-client.js';
@@ -34,7 +35,7 @@ async function start(context: TestContext) {
     await client.expect('connection.blocked');
   };
   const api = async (path: string, body?: object) => {
-    const headers = { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' };
+    const headers = { authorization: guestLogin(http), 'content-type': 'application/json' };
     const more = body && { method: 'POST', body: JSON.stringify(body) };
     const response = await fetch(new URL(`/api/${path}`, http), { headers, ...more });
     return { status: response.status, json: (await response.json()) as unknown };

@@ -7,6 +7,7 @@ import { checkFiles } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/publisher';
 import type { Overview } from '../../../../dispatcher/dist/admin/views/overview.js';
 import { expiryText } from '../../../../dispatcher/dist/routing/certificate-expiry.js';
+import { adminFetch } from '../../support/admin-token.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { repository } from '../../support/command.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
@@ -15,7 +16,7 @@ const settings = { listen: ['tcp://127.0.0.1:0'], http: '127.0.0.1:0', dataDirec
 
 /** Returns the rows of the problem list, and the kinds of configuration problem that the metrics count. */
 async function reportOf({ dispatcher }: InProcessDaemon) {
-  const get = (path: string) => fetch(dispatcher.httpAddress + path);
+  const get = (path: string) => adminFetch(dispatcher.httpAddress + path);
   const { items } = (await (await get('/api/overview')).json()) as Overview;
   const metrics = await (await get('/metrics')).text();
   const samples = metrics.matchAll(/^trunkline_configuration_problems\{kind="(\w+)"\} ([1-9]\d*)$/gm);
@@ -79,7 +80,7 @@ test('a certificate is a warning before it expires, and critical afterwards', as
   t.mock.method(Date, 'now', () => date);
   const listen = [{ address: 'wss://127.0.0.1:0', certificateFile, keyFile }];
   const local = await InProcessDaemon.start(t, [], { ...settings, listen });
-  const metrics = await (await fetch(`${local.dispatcher.httpAddress}/metrics`)).text();
+  const metrics = await (await adminFetch(`${local.dispatcher.httpAddress}/metrics`)).text();
   assert.equal(Number(/lifetime_seconds\{.*\} (\d+)/.exec(metrics)![1]), (end - Date.parse(validFrom)) / 1000);
   assert.deepEqual(await reportOf(local), nothing);
   const text = (verb: string) => `the certificate "CN=localhost" for wss://127.0.0.1:0 ${verb} at 2126-11-27T09:07:12Z`;

@@ -120,6 +120,6 @@ test('a token that is read from a file changes with the file', async (t) => {
   writeFileSync(file, 'first-token\n');
   const local = await InProcessDaemon.start(t, [], { tokens: [`\${file:${file}}`] });
   writeFileSync(file, 'second-token\n');
-  await until(() => local.dispatcher.tokens.join() === 'second-token', 'the new token is in use');
+  await until(() => local.dispatcher.configuration.tokens.join() === 'second-token', 'the new token is in use');
   assert.doesNotMatch(JSON.stringify(local.logged), /(first|second)-token/);
 });

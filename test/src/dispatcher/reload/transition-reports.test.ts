@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { checkFiles, parseConfiguration } from '@trunkline/dispatcher/internal';
 import { connect } from '@trunkline/publisher';
 import { checkProtection } from '../../../../dispatcher/dist/daemon/protection.js';
+import { adminFetch } from '../../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 
 const base = { listen: ['tcp://127.0.0.1:0'], dataDirectory: 'data' };
@@ -13,7 +14,7 @@ const queue = (code: number, more: object = {}) => ({ code, name: `q${code}`, ki
 test('a refused reload is a problem and a metric until a reload succeeds and lists its queues', async (t) => {
   const settings = { ...base, http: '127.0.0.1:0' };
   const local = await InProcessDaemon.start(t, [queue(1), queue(2)], settings);
-  const get = async (path: string) => (await fetch(local.dispatcher.httpAddress + path)).text();
+  const get = async (path: string) => (await adminFetch(local.dispatcher.httpAddress + path)).text();
   const state = async () => [
     /last reload was refused/.test(await get('/api/overview')),
     /^trunkline_reload_refused (\d)/m.exec(await get('/metrics'))?.[1],
@@ -26,7 +27,7 @@ test('a refused reload is a problem and a metric until a reload succeeds and lis
 
   local.write({ ...settings, services: [queue(2, { ackTimeout: '1m' }), queue(3)] });
   const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"do":"reload"}' };
-  const { queues } = (await (await fetch(`${local.dispatcher.httpAddress}/api/do`, request)).json()) as {
+  const { queues } = (await (await adminFetch(`${local.dispatcher.httpAddress}/api/do`, request)).json()) as {
     queues: object;
   };
   assert.deepEqual(queues, {

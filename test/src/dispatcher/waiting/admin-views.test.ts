@@ -14,7 +14,7 @@ test('an expensive view is answered during and after an overload', async (t) => 
     }
     return '{}';
   });
-  const caller = { via: 'http', name: 'monitor', authenticated: true, local: true } as const;
+  const caller = { via: 'http', name: 'monitor' } as const;
   const attempt = () => dispatcher.admin.ask(caller, { show: 'overview' });
   assertHolds(await overload(t, runtime, { capacity: 2, attempt }));
 });

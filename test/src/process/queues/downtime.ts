@@ -5,6 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import type { ConfigurationInput } from '@trunkline/dispatcher';
 import amqplib, { type ConfirmChannel, type GetMessage } from 'amqplib';
+import { guestLogin } from '../../support/admin-token.js';
 import { ProcessSystem } from '../../support/process-system.js';
 import { QUICK_RETRY } from '../../support/quick-retry.js';
 import { until } from '../../support/wait.js';
@@ -93,8 +94,8 @@ async function openChannel(system: ProcessSystem): Promise<ConfirmChannel> {
 async function storeAmqp(system: ProcessSystem): Promise<void> {
   const channel = await openChannel(system);
   const manage = async (method: string, path: string, body?: object) => {
-    const headers = { 'content-type': 'application/json', authorization: `Basic ${btoa('guest:guest')}` };
     const url = `${system.logs('HTTP port open')[0]!.http}/api/${path}`;
+    const headers = { 'content-type': 'application/json', authorization: guestLogin(url) };
     const response = await fetch(url, { method, headers, ...(body && { body: JSON.stringify(body) }) });
     assert.ok(response.ok, `${path}: ${await response.text()}`);
   };

@@ -6,6 +6,7 @@ import { silentLog } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect as connectSubscriber } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
+import { adminFetch } from '../../support/admin-token.js';
 import { type AmqpDaemon, startAmqp } from '../../support/amqp-daemon.js';
 import { logOf } from '../../support/cli-daemon.js';
 import { until } from '../../support/wait.js';
@@ -57,7 +58,7 @@ export class LimitedDispatcher {
 
   get(path: string, headers: Record<string, string> = {}): Promise<Response> {
     const { http } = logOf(this.amqp.daemon.process).find((line) => typeof line.http === 'string')!;
-    return fetch(new URL(path, http as string), { headers, signal: AbortSignal.timeout(30_000) });
+    return adminFetch(new URL(path, http as string), { headers, signal: AbortSignal.timeout(30_000) });
   }
 
   async memory(): Promise<MemoryStatus> {

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { followLog } from '../admin-token.js';
 import { until } from '../wait.js';
 
 export interface Exit {
@@ -56,6 +57,7 @@ export class Child {
     this.process.stderr!.setEncoding('utf8').on('data', (text: string) => {
       this.stderr += text;
     });
+    this.process.stderr!.on('data', followLog());
     this.process.on('message', (answer) => this.answered(answer as Answer));
     // Ignore send errors, because the `close` handler rejects the pending calls.
     this.process.on('error', () => {});

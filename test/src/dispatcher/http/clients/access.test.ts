@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { adminHeaders } from '../../../support/admin-token.js';
 import { SSE } from '../../../support/event-reader.js';
 import { RawHttp, requestText } from '../../../support/raw-http.js';
 import { namedToken, SigningKey, trusting } from '../../access/secured-daemon.js';
@@ -113,7 +114,11 @@ test('only a listed origin may send credentials and headers of its own choice', 
   }
   assert.equal((await ask(PAGE, 'GET', '/trunkline.js'))[2], undefined);
   const page = { origin: PAGE, 'sec-fetch-site': 'cross-site' };
-  const head = new RawHttp(t, Number(new URL(site.url).port), requestText('HEAD /api/status', page));
+  const head = new RawHttp(
+    t,
+    Number(new URL(site.url).port),
+    requestText('HEAD /api/status', { ...page, ...adminHeaders(site.url) }),
+  );
   assert.deepEqual(await head.statuses(), [200]);
 });
 

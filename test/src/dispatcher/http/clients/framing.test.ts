@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
+import { adminHeaders } from '../../../support/admin-token.js';
 import { SSE } from '../../../support/event-reader.js';
 import { RawHttp, requestText } from '../../../support/raw-http.js';
 import { until } from '../../../support/wait.js';
@@ -89,7 +90,11 @@ test('HEAD gets the status and headers of GET on every path, and opens no stream
   };
   // The requests share a connection, so each is answered only after the previous response has ended.
   const paths = [...Object.keys(statuses), '/healthz'];
-  const client = raw(t, site, paths.map((path) => requestText(`HEAD ${path}`, SSE)).join(''));
+  const client = raw(
+    t,
+    site,
+    paths.map((path) => requestText(`HEAD ${path}`, { ...SSE, ...adminHeaders(site.url) })).join(''),
+  );
   assert.deepEqual(await client.statuses(paths.length), [...Object.values(statuses), 200]);
   assert.match(client.received, /^(HTTP\/1\.1 (.+\r\n)+\r\n)+$/);
   assert.match(client.received.split('\r\n\r\n')[0]!, /content-type: text\/event-stream/);

@@ -4,6 +4,7 @@ import { connect as connectPublisher, type Provider, type Subscription } from '@
 import { connect } from '@trunkline/subscriber';
 import { type HttpLimits, HttpServer, httpLimits } from '../../../../../dispatcher/dist/http/index.js';
 import type { Peer } from '../../../../../dispatcher/dist/peers/peer.js';
+import { adminHeaders } from '../../../support/admin-token.js';
 import { EventReader, SSE } from '../../../support/event-reader.js';
 import { InProcessDaemon, quiet } from '../../../support/in-process-daemon.js';
 import { until } from '../../../support/wait.js';
@@ -77,7 +78,7 @@ export class Site {
   }
 
   async get(path: string, headers: Headers = {}) {
-    const { response, text } = await (await this.open(path, headers)).closed();
+    const { response, text } = await (await this.open(path, { ...adminHeaders(this.url), ...headers })).closed();
     return { status: response.statusCode, headers: response.headers, text };
   }
 
