@@ -26,11 +26,18 @@ function secured() {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const keysFile = join(scratch(), `${publicKey.export({ format: 'jwk' }).x}.pem`);
   writeFileSync(keysFile, publicKey.export({ type: 'spki', format: 'pem' }));
-  const parts = [{ alg: 'EdDSA' }, { sub: 'north', role: 'viewer', exp: 2 ** 32 }];
+  const parts = [
+    { alg: 'EdDSA' },
+    { sub: 'north', role: 'viewer', aud: 'trunkline', exp: Math.floor(Date.now() / 1000) + 86_400 },
+  ];
   const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
   const roles = { feed: { provide: 'all' }, viewer: { subscribe: 'all', filter: 'tag == claims.sub' } };
   return {
-    access: { roles, anonymous: 'feed', jwt: { algorithms: ['EdDSA'], keysFile } },
+    access: {
+      roles,
+      anonymous: 'feed',
+      jwt: { algorithms: ['EdDSA'], keysFile, audience: 'trunkline', roles: ['viewer'] },
+    },
     token: `${signed}.${sign(null, Buffer.from(signed), privateKey).toString('base64url')}`,
   };
 }

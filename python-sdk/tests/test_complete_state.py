@@ -127,7 +127,8 @@ async def test_a_table_keeps_its_rows_until_the_new_state_is_complete(start_disp
         "feed": {"provide": "all", "admin": ["view"]},
         "user": {"subscribe": "all", "filter": "key != claims.hidden"},
     }
-    access = {"roles": roles, "anonymous": "feed", "jwt": {"keysFile": "key.pem"}}
+    jwt = {"keysFile": "key.pem", "audience": False, "roles": ["user"]}
+    access = {"roles": roles, "anonymous": "feed", "jwt": jwt}
     dispatcher = start_dispatcher(services=PATIENT, access=access)
     old = {"same": [1], "changed": 1, "retyped": [1], "gone": 1}
     new = {"same": [1], "changed": 2, "retyped": [True], "added": 1}

@@ -13,6 +13,8 @@ export interface KeyProviderDefinition {
   /** The URL of the JWKS, or the issuer's URL if `discovery` is true. */
   readonly url: string;
   readonly discovery: boolean;
+  /** Whether keys may come from another machine without TLS. */
+  readonly privateNetwork: boolean;
   /** Interval between downloads, in milliseconds. */
   readonly refresh: number;
   /** Minimum interval between the downloads that unknown keys trigger, in milliseconds. */
@@ -33,15 +35,13 @@ export interface JwtDefinition {
   readonly role: string;
   /** Name or dotted path of the claim that names the user. Default: `sub`, if it is a string. */
   readonly user?: string | undefined;
-  /** Role of a token that names no defined role. If undefined, such a token is rejected. */
+  /** Role of a token that names none of `roles`. If undefined, such a token is rejected. */
   readonly defaultRole?: string | undefined;
   /** Allowed clock skew between the token issuer and the dispatcher, in milliseconds. */
   readonly clockTolerance?: number;
-  /** True if tokens without an `exp` claim are rejected. */
-  readonly requireExpiry?: boolean;
-  /** The roles that a token can claim. Default: all. */
-  readonly roles?: readonly string[] | undefined;
-  /** Maximum lifetime of a token, in milliseconds. */
+  /** The roles that a token can claim. */
+  readonly roles: readonly string[];
+  /** Maximum lifetime of a token, in milliseconds. If undefined, a token needs no `exp` claim. */
   readonly maxLifetime?: number | undefined;
 }
 
@@ -61,7 +61,7 @@ export interface AccessDefinition {
 export interface Claims {
   /** Display name, taken from `sub` or the configured claim. */
   readonly name: string;
-  /** The role name or names in the token. Names that the configuration does not define are ignored. */
+  /** The role name or names in the token. Names that the JWT settings do not list are ignored. */
   readonly role: string | readonly string[];
   /** Expiry time in milliseconds since the Unix epoch, or undefined if the token does not expire. */
   readonly expires: number | undefined;
@@ -278,7 +278,7 @@ export class Access {
       const role = this.roleOfToken(jwt, roles, readClaims);
       if (role === undefined)
         return rejected(
-          `none of the token's roles ${quoted(roles)} is in "${jwt.roles ? 'access.jwt.roles' : 'access.roles'}", and "access.jwt.defaultRole" is not set`,
+          `none of the token's roles ${quoted(roles)} is in "access.jwt.roles", and "access.jwt.defaultRole" is not set`,
         );
       return { name, role, claimedRoles: roles, readClaims, by: 'signature', proof: token, expires };
     } catch (error) {
@@ -291,8 +291,7 @@ export class Access {
     claimed: readonly string[],
     readClaims: (() => unknown) | undefined,
   ): AccessRole | undefined {
-    const allowed =
-      listed === undefined ? claimed : claimed.filter((name) => name === defaultRole || listed.includes(name));
+    const allowed = claimed.filter((name) => name === defaultRole || listed.includes(name));
     return this.roles.find(allowed, readClaims) ?? this.roles.find([defaultRole], readClaims);
   }
 

@@ -5,17 +5,15 @@ import type { AccessDefinition } from '../access/access.js';
 import { parsePasswordHash } from '../access/credentials/password-hash.js';
 import { type AllowedCodes, allCodes, joinedCodes, type Right, type RoleDefinition, verbs } from '../access/role.js';
 import { compileRestriction } from '../access/role-expressions.js';
-import { listText } from '../core/words.js';
 import { ClaimsTemplate, FilterCompiler } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import type { AccessValues } from '../options/tables/access.js';
 import { maxCode, parseCode } from '../options/units.js';
-import { quoted } from '../routing/plan/effect.js';
 import { codeOptions } from '../routing/plan/permission-changes.js';
 import type { JsonDocument } from './document.js';
-import { buildJwt, checkJwt } from './jwt.js';
+import { buildJwt, checkClaimedRoles, checkJwt } from './jwt.js';
 import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { isReserved, type ServiceNames } from './service-names.js';
@@ -49,16 +47,7 @@ export function checkAccess(
   for (const [index, name] of asList(jwt.roles).entries()) checkRoleName(['access', 'jwt', 'roles', index], name);
   if (jwt !== access.jwt) return;
   checkJwt(document, jwt, files);
-  if (jwt.roles === undefined) warnOfClaimableRights(document, roles);
-}
-
-function warnOfClaimableRights(document: JsonDocument, roles: Dictionary): void {
-  const names = Object.keys(roles).filter((name) => asList(asDictionary(roles[name]).admin).length > 0);
-  if (names.length === 0) return;
-  document.warn(
-    ['access', 'jwt'],
-    `any JWT can claim the admin permissions of ${listText(names.map(quoted))}: list the roles that JWTs may have in "access.jwt.roles"`,
-  );
+  checkClaimedRoles(document, access);
 }
 
 function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): void {

@@ -10,6 +10,7 @@ import type { Path } from './problems.js';
 const REMOVED: readonly (readonly [path: RegExp, advice: string])[] = [
   [/^sources\..+\.truncatedBody$/, 'a truncated body is always a failure, so delete this line'],
   [/^sources\..+\.earlierDate$/, 'a restored file is always noticed, so delete this line'],
+  [/^access\.jwt\.requireExpiry$/, 'delete this line, and write "maxLifetime": "none" if tokens may lack "exp"'],
 ];
 
 /** Reports every JSON Schema violation in the document. Returns true if there are none. */

@@ -1,8 +1,8 @@
 import type { JwtDefinition } from '../access/access.js';
+import { isRemoteWithoutTls } from '../access/credentials/key-urls.js';
 import { readPublicKeys } from '../access/credentials/public-keys.js';
-import type { Dictionary } from '../options/json.js';
+import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { type AccessValues, PUBLIC_KEY_ALGORITHMS } from '../options/tables/access.js';
-import { isLoopback } from './address-rules.js';
 import type { JsonDocument } from './document.js';
 import type { ReferencedFiles } from './referenced-files.js';
 
@@ -24,23 +24,50 @@ export function checkJwt(document: JsonDocument, jwt: Dictionary, files: Referen
     }
     return;
   }
-  if (jwt.audience === undefined) {
-    document.warn(['access', 'jwt'], '"audience" is not set, so every token that has an "aud" claim is rejected');
-  }
-  if (keysFile === undefined) {
-    if (jwksUrl !== undefined) checkUrl(document, 'jwksUrl', jwksUrl);
-    else if (issuer !== undefined) checkUrl(document, 'issuer', issuer);
-    else
-      document.report(
-        ['access', 'jwt'],
-        'set "issuer" for OpenID Connect discovery, or "jwksUrl", "keysFile" or "secret"',
-      );
+  if (keysFile === undefined && jwksUrl === undefined && issuer === undefined) {
+    document.report(
+      ['access', 'jwt'],
+      'set "issuer" for OpenID Connect discovery, or "jwksUrl", "keysFile" or "secret"',
+    );
     return;
   }
-  for (const key of ['jwksUrl', 'jwksRefresh', 'jwksCooldown']) {
+  if (jwt.audience === undefined) {
+    const remedy = 'add "audience": "trunkline", or "audience": false if the tokens have no "aud" claim';
+    document.report(['access', 'jwt'], `these keys may also sign the tokens of other applications; ${remedy}`);
+  }
+  if (keysFile === undefined) {
+    checkUrl(document, jwt, jwksUrl === undefined ? 'issuer' : 'jwksUrl');
+    if (issuer === undefined) {
+      const remedy = `add "issuer": "https://id.example.com", with the value of your tokens' "iss" claim`;
+      document.report(at('jwksUrl'), `these keys may also sign the tokens of other tenants; ${remedy}`);
+    }
+    return;
+  }
+  for (const key of ['jwksUrl', 'jwksRefresh', 'jwksCooldown', 'privateNetwork']) {
     if (jwt[key] !== undefined) document.report(at(key), 'cannot be combined with "keysFile"');
   }
   files.check(at('keysFile'), keysFile, readPublicKeys);
+}
+
+/** Requires `roles` wherever the other settings rely on the roles that tokens claim. */
+export function checkClaimedRoles(document: JsonDocument, access: Dictionary): void {
+  const { roles: listed, role, defaultRole } = asDictionary(access.jwt);
+  if (listed !== undefined) return;
+  const roles = asDictionary(access.roles);
+  const credentials = [access.tokens, access.users, access.keys, access.certificates].flatMap(asList);
+  const given = new Set([defaultRole, access.anonymous, ...credentials.map((entry) => asDictionary(entry).role)]);
+  const unused = Object.keys(roles).filter((name) => !given.has(name));
+  // The line may be pasted unread, so it never suggests an operator's role.
+  const suggested = unused.filter((name) => asList(asDictionary(roles[name]).admin).length === 0);
+  const names = (suggested.length > 0 ? suggested : ['ROLE']).map((name) => JSON.stringify(name));
+  const remedy = `list the roles that tokens may claim, as in "roles": [${names.join(', ')}]`;
+  if (role !== undefined) document.report(at('role'), `this claim grants only the roles in "roles"; ${remedy}`);
+  else if (defaultRole === undefined)
+    document.report(['access', 'jwt'], `no token would get a role; ${remedy}, or set "defaultRole"`);
+  else if (unused.length > 0) {
+    const effect = `every JWT gets "defaultRole", so no client has the role ${JSON.stringify(unused[0])}`;
+    document.warn(['access', 'jwt'], `${effect}; ${remedy}, or write "roles": []`);
+  }
 }
 
 function checkSecrets(document: JsonDocument, { secret, algorithms }: Dictionary): void {
@@ -67,7 +94,8 @@ function isPublicKey(text: string): boolean {
   }
 }
 
-function checkUrl(document: JsonDocument, key: 'jwksUrl' | 'issuer', value: unknown): void {
+function checkUrl(document: JsonDocument, jwt: Dictionary, key: 'jwksUrl' | 'issuer'): void {
+  const value = jwt[key];
   if (typeof value !== 'string' || value === '') return;
   const url = URL.canParse(value) ? new URL(value) : undefined;
   if (url?.protocol !== 'https:' && url?.protocol !== 'http:') {
@@ -75,18 +103,22 @@ function checkUrl(document: JsonDocument, key: 'jwksUrl' | 'issuer', value: unkn
     document.report(at(key), `must be an https URL${otherwise}`);
   } else if (url.username !== '' || url.password !== '') {
     document.report(at(key), 'the URL must not contain a user name or password');
-  } else if (url.protocol === 'http:' && !isLoopback(url.hostname.replace(/^\[|\]$/g, ''))) {
-    document.warn(at(key), 'the signing keys are fetched without TLS, so anyone on the network path can forge tokens');
+  } else if (isRemoteWithoutTls(url) && jwt.privateNetwork !== true) {
+    const remedy = 'use https, or add "privateNetwork": true if only trusted hosts are on that path';
+    document.report(
+      at(key),
+      `without TLS, anyone on the network path can replace the keys and forge tokens; ${remedy}`,
+    );
   }
 }
 
 export function buildJwt(values: NonNullable<AccessValues['jwt']>): JwtDefinition {
   const { algorithms: listed, secret, ...others } = values;
-  const { keys, jwksUrl, jwksRefresh: refresh, jwksCooldown: cooldown, clockTolerance, ...claims } = others;
+  const { keys, jwksUrl, jwksRefresh: refresh, jwksCooldown: cooldown, privateNetwork = false, ...claims } = others;
   const hasPublicKeys = secret === undefined || keys !== undefined || jwksUrl !== undefined;
   const algorithms = listed ?? [...(hasPublicKeys ? PUBLIC_KEY_ALGORITHMS : []), ...(secret ? ['HS256'] : [])];
-  const requireExpiry = claims.requireExpiry ?? keys === undefined;
-  const jwt = { algorithms, keys: keys ?? '', ...claims, requireExpiry, clockTolerance, ...(secret && { secret }) };
+  const jwt = { algorithms, keys: keys ?? '', ...claims, ...(secret && { secret }) };
   if (keys !== undefined || !hasPublicKeys) return jwt;
-  return { ...jwt, provider: { url: jwksUrl ?? claims.issuer!, discovery: jwksUrl === undefined, refresh, cooldown } };
+  const url = jwksUrl ?? claims.issuer!;
+  return { ...jwt, provider: { url, discovery: jwksUrl === undefined, privateNetwork, refresh, cooldown } };
 }

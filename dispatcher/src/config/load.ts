@@ -18,7 +18,7 @@ import { checkCurve, readKeyFile } from './key-files.js';
 import { checkRefreshTokens, checkSavedResults, ownSourceServices } from './own-sources.js';
 import { Placeholders } from './placeholders.js';
 import { ConfigurationError, type ConfigurationProblem, type Path } from './problems.js';
-import { findingsOf } from './production/index.js';
+import { checkAcknowledgements, findingsOf } from './production/index.js';
 import { ReferencedFiles } from './referenced-files.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import type { ConfigurationInput } from './schema.js';
@@ -89,6 +89,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   checkRoleFilters(document, configuration);
   refuseProblems();
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
+  checkAcknowledgements(document, input.acknowledge);
   const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
   const findings = options.production && findingsOf(document, { input, configuration, literalAt });
   return {

@@ -166,9 +166,12 @@ test('web pages', requires('chromium'), async (t) => {
 
   await t.test('a page renews its token within the session', async (t) => {
     const key = new SigningKey('one');
-    const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
+    const jwt = (await KeyServer.start(t, key)).settings;
     const listen = [{ address: 'ws://127.0.0.1:0', origins: [site] }];
-    const secured = await InProcessDaemon.start(t, [], { listen, access: { roles: { viewer: {} }, jwt } });
+    const secured = await InProcessDaemon.start(t, [], {
+      listen,
+      access: { roles: { viewer: {} }, jwt: { ...jwt, roles: ['viewer'] } },
+    });
     const tokens = [key.sign({ exp: Date.now() / 1000 }), key.sign()];
     await second.run(`(async () => {
       const { connect } = await import('/trunkline.js');

@@ -54,7 +54,7 @@ test('on the server, useCall is loading or shows its initial data, and nothing c
 test('useCall', requires('chromium'), async (t) => {
   const [browser, { origin, target }] = await Promise.all([Browser.start(t), startSite(t, [probe])]);
   const key = new SigningKey('one');
-  const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
+  const jwt = (await KeyServer.start(t, key)).settings;
   const roles = { viewer: { subscribe: [1, 2, 3, 4] }, guest: { subscribe: [2] }, owner: { provide: 'all' } };
   const services = [
     { code: '1-3', serves: 'calls', deadline: '1m' },
@@ -62,7 +62,7 @@ test('useCall', requires('chromium'), async (t) => {
   ];
   const local = await InProcessDaemon.start(t, services, {
     listen: ['tcp://127.0.0.1:0', { address: 'ws://127.0.0.1:0', origins: [origin] }],
-    access: { roles, jwt },
+    access: { roles, jwt: { ...jwt, roles: Object.keys(roles) } },
   });
   target.port = Number(new URL(local.dispatcher.addresses[1]!).port);
   const provider = await connect(local.address, { ...quiet, token: key.sign({ sub: 'provider', role: 'owner' }) });

@@ -45,7 +45,7 @@ Object.assign(globalThis, {
 test('React hooks', requires('chromium'), async (t) => {
   const [browser, { origin, target }] = await Promise.all([Browser.start(t), startSite(t, [probe])]);
   const key = new SigningKey('one');
-  const jwt = { jwksUrl: `${(await KeyServer.start(t, key)).url}/keys`, audience: 'trunkline' };
+  const jwt = (await KeyServer.start(t, key)).settings;
   const roles = {
     viewer: { subscribe: [1, 2], filter: "key == claims.sub || key == 'a'" },
     guest: { subscribe: [2] },
@@ -53,7 +53,7 @@ test('React hooks', requires('chromium'), async (t) => {
   };
   const local = await InProcessDaemon.start(t, [{ code: '1-2', keep: 'lastPerKey', linger: '0s' }], {
     listen: ['tcp://127.0.0.1:0', { address: 'ws://127.0.0.1:0', origins: [origin] }],
-    access: { roles, jwt },
+    access: { roles, jwt: { ...jwt, roles: Object.keys(roles) } },
   });
   target.port = Number(new URL(local.dispatcher.addresses[1]!).port);
   const provider = await connect(local.address, { ...quiet, token: key.sign({ sub: 'provider', role: 'owner' }) });

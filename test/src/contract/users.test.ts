@@ -47,8 +47,7 @@ async function start(t: TestContext, more: object) {
   };
   return {
     backend: async () => closing(await connectProvider(address, { ...quiet, token: TOKEN })),
-    login: async (sub: string) =>
-      closing(await connect(address, { ...quiet, token: signWithSecret({ sub, exp: 4e9 }) })),
+    login: async (sub: string) => closing(await connect(address, { ...quiet, token: signWithSecret({ sub }) })),
   };
 }
 

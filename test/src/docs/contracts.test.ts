@@ -21,7 +21,7 @@ test('the programs of the guide to contracts', async (t) => {
   write('trunkline.json', /^```json\n([\s\S]*?)^```/m.exec(guide)![1]!);
   for (const [, line] of guide.matchAll(/^npx trunkline contract (.*)/gm))
     assert.equal((await exportContract(...line!.split(' '))).exit, 0);
-  const token = signWithSecret({ sub: 'ada', exp: 4e9 });
+  const token = signWithSecret({ sub: 'ada' });
   const env = { BACKEND_TOKEN: 'the-token-of-the-backend-in-this-test', JWT_SECRET: SECRET, CUSTOMER_JWT: token };
   trunkline(t, ['dispatcher'], { cwd, env });
 

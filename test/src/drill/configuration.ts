@@ -59,7 +59,7 @@ export function dispatcherFile(
     modules: { returnHandlers },
     tokens: [TOKEN],
     access: {
-      jwt: { secret: SECRET },
+      jwt: { secret: SECRET, roles: ['application', 'operator', 'even'] },
       roles: {
         application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all' },
         operator: { admin: ['queues'] },

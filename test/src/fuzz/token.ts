@@ -13,7 +13,7 @@ const credentials = new Credentials();
 const definition: AccessDefinition = {
   roles: [{ ...FULL_ROLE.definition, name: 'viewer' }],
   tokens: [{ name: 'known', sha256: credentials.sha256('known'), role: 'viewer' }],
-  jwt: { algorithms: ['EdDSA'], keys: pem, issuer: 'here', audience: 'trunkline', role: 'role' },
+  jwt: { algorithms: ['EdDSA'], keys: pem, issuer: 'here', audience: 'trunkline', role: 'role', roles: ['viewer'] },
   anonymous: undefined,
 };
 const access = new Access(definition, ['text'], credentials);

@@ -24,7 +24,7 @@ function samples(text: string, metric: string): string[] {
 async function securedSite(t: TestContext) {
   const roles = { all: { subscribe: 'all', admin: ['view', 'metrics'], amqp: 'all' } };
   const access = { roles, tokens: [namedToken('operator', 'all')] };
-  const jwt = { ...trusting(t, key), audience: 'trunkline' };
+  const jwt = { ...trusting(t, key), audience: 'trunkline', roles: ['all'] };
   const daemon = await SecuredDaemon.start(t, [{ code: CODE }], { access: { ...access, jwt } });
   return {
     daemon,

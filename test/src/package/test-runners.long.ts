@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { codeBlocks } from '../docs/failing-system.js';
 import { root } from '../docs/repository.js';
-import { KeyServer, SigningKey } from '../support/identity-provider.js';
+import { ISSUER, KeyServer, SigningKey } from '../support/identity-provider.js';
 import { requires } from '../support/requirements.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
 import { Installation, packBuilt, run } from './installation.js';
@@ -63,7 +63,7 @@ test('tokens, disk queues and sources work, and so do the SDKs in Vue state', as
     ${JSDOM_LISTENER}
     http: '127.0.0.1:0',
     dataDirectory: 'data-' + Math.random(),
-    access: { roles, jwt: { secret: '${SECRET}', jwksUrl: '${jwksUrl}', audience: 'trunkline' } },
+    access: { roles, jwt: { secret: '${SECRET}', jwksUrl: '${jwksUrl}', issuer: '${ISSUER}', audience: 'trunkline', roles: ['viewer'] } },
     services: [{ code: 1, source }, { code: 2, kind: 'queue' }, { code: 3 }, { code: 1100, keep: 'lastPerKey' }],
   } });
   const kept = (value) => ref({ value }).value.value;
@@ -135,7 +135,7 @@ test('the dispatcher and the SDKs share their classes', () => {
 test('the dispatcher sees the environment and the faked Date of the test', async () => {
   process.env.SECRET = '${SECRET}';
   jest.useFakeTimers({ now: 1700000000000, doNotFake: ['nextTick'] });
-  const access = { roles: { viewer: {} }, jwt: { secret: '\${SECRET}' } };
+  const access = { roles: { viewer: {} }, jwt: { secret: '\${SECRET}', roles: ['viewer'] } };
   const own = await Daemon.start({ configuration: { access, services: [{ code: 1 }] } });
   try {
     await (await connect(own.address, { token: '${signWithSecret({ role: 'viewer', exp: 1_700_000_100 })}' })).close();
@@ -154,7 +154,7 @@ test(
     for (const name of ['react', 'react-dom', 'zod'])
       symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
     const key = new SigningKey('one');
-    const tokens = [key.sign(), signWithSecret({ role: 'viewer', aud: 'trunkline' })];
+    const tokens = [key.sign(), signWithSecret({ iss: ISSUER, role: 'viewer', aud: 'trunkline' })];
     const more = cases(`${(await KeyServer.start(t, key)).url}/keys`, tokens);
     const printed = example(`require('trunkline/dispatcher')`);
     const imports = Object.entries(IMPORTS);

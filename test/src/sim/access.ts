@@ -99,7 +99,14 @@ export class SimAccess {
         },
       ],
       tokens: [],
-      jwt: { algorithms: [], keys: '', issuer: undefined, audience: undefined, role: '' },
+      jwt: {
+        algorithms: [],
+        keys: '',
+        issuer: undefined,
+        audience: undefined,
+        role: '',
+        roles: [EVERYTHING.name, this.restricted.name],
+      },
       anonymous: undefined,
     };
   }
@@ -115,3 +122,8 @@ export const simCredentials: CredentialTools = {
     return { name, role, expires: Number(expires) };
   },
 };
+
+/** Returns an `access` section in which a simulated token can claim each of the roles. No key is ever fetched. */
+export function accessFor(roles: object, jwt: object = {}): object {
+  return { roles, jwt: { issuer: 'https://127.0.0.1', audience: false, roles: Object.keys(roles), ...jwt } };
+}

@@ -4,6 +4,8 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
 
+export const ISSUER = 'https://id.example.com';
+
 /** An Ed25519 key pair that signs JWTs. */
 export class SigningKey {
   readonly jwk: webcrypto.JsonWebKey & { kid: string };
@@ -17,7 +19,7 @@ export class SigningKey {
 
   /** Returns a token for `ada` with the role `viewer`. `claims` adds claims or, with undefined, removes them. */
   sign(claims: object = {}): string {
-    const defaults = { sub: 'ada', role: 'viewer', aud: 'trunkline', exp: Date.now() / 1000 + 600 };
+    const defaults = { iss: ISSUER, sub: 'ada', role: 'viewer', aud: 'trunkline', exp: Date.now() / 1000 + 600 };
     const text = [
       { alg: 'EdDSA', kid: this.kid },
       { ...defaults, ...claims },
@@ -45,6 +47,11 @@ export class KeyServer {
   fetches = 0;
   /** Replaces the normal responses while it is set. */
   fault: RequestListener | undefined = undefined;
+
+  /** The `access.jwt` settings that trust this server's keys. They name no role. */
+  get settings(): object {
+    return { jwksUrl: `${this.url}/keys`, issuer: ISSUER, audience: 'trunkline' };
+  }
 
   static async start(t: TestContext, ...keys: SigningKey[]): Promise<KeyServer> {
     const made = new KeyServer();

@@ -2,6 +2,7 @@ import { withTlsReasons } from '@trunkline/proto/internal/connect';
 import { createRemoteJWKSet, customFetch } from 'jose';
 import type { KeyProviderDefinition } from '../access.js';
 import { quoted } from '../authentication-error.js';
+import { isRemoteWithoutTls, withoutQuery } from './key-urls.js';
 import { type PublicKey, usableKeys } from './public-keys.js';
 
 /** Maximum size of a discovery document or JWKS, in bytes. */
@@ -13,8 +14,8 @@ const MAX_KEYS = 100;
  * Downloads the signing keys of an identity provider, after OpenID Connect discovery if no JWKS URL is configured.
  * @throws Error with a message for the log.
  */
-export async function fetchKeys({ url, discovery }: KeyProviderDefinition, signal: AbortSignal): Promise<PublicKey[]> {
-  const keySet = createRemoteJWKSet(discovery ? await discover(url, signal) : new URL(url), {
+export async function fetchKeys(provider: KeyProviderDefinition, signal: AbortSignal): Promise<PublicKey[]> {
+  const keySet = createRemoteJWKSet(provider.discovery ? await discover(provider, signal) : new URL(provider.url), {
     [customFetch]: async (address: string) => Response.json(await download(new URL(address), signal)),
   });
   await keySet.reload();
@@ -23,7 +24,7 @@ export async function fetchKeys({ url, discovery }: KeyProviderDefinition, signa
   return keys;
 }
 
-async function discover(issuer: string, signal: AbortSignal): Promise<URL> {
+async function discover({ url: issuer, privateNetwork }: KeyProviderDefinition, signal: AbortSignal): Promise<URL> {
   const url = new URL(`${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`);
   const document = ((await download(url, signal)) ?? {}) as { issuer?: unknown; jwks_uri?: unknown };
   if (document.issuer !== issuer) {
@@ -33,7 +34,8 @@ async function discover(issuer: string, signal: AbortSignal): Promise<URL> {
   }
   const { jwks_uri: given } = document;
   const found = typeof given === 'string' && URL.canParse(given) ? new URL(given) : undefined;
-  if (found?.protocol === 'https:' || found?.protocol === url.protocol) return found;
+  if (found?.protocol === 'https:') return found;
+  if (found?.protocol === url.protocol && (privateNetwork || !isRemoteWithoutTls(found))) return found;
   throw new Error(`the "jwks_uri" in the discovery document is ${quoted(given)}, which is not an https URL`);
 }
 
@@ -46,8 +48,7 @@ async function download(url: URL, signal: AbortSignal): Promise<unknown> {
     await response.body?.cancel();
     throw new Error(`HTTP status ${response.status}`);
   } catch (error) {
-    // The query is left out, because it can contain an API key.
-    throw new Error(`${url.origin}${url.pathname}: ${describe(error as Error)}`);
+    throw new Error(`${withoutQuery(url)}: ${describe(error as Error)}`);
   }
 }
 

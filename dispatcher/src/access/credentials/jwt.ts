@@ -137,7 +137,7 @@ function checkRecipient({ iss, aud }: JWTPayload, { issuer, audience }: JwtDefin
 
 /** Returns the time from which the token is rejected, in milliseconds since the Unix epoch. */
 function checkValidity(payload: JWTPayload, definition: JwtDefinition): number | undefined {
-  const { clockTolerance = CLOCK_TOLERANCE, requireExpiry = false } = definition;
+  const { clockTolerance = CLOCK_TOLERANCE } = definition;
   const [start, end] = [timeOf(payload, 'nbf'), timeOf(payload, 'exp')];
   const now = Date.now();
   const seconds = (ms: number) => Math.ceil(ms / 1000);
@@ -146,10 +146,7 @@ function checkValidity(payload: JWTPayload, definition: JwtDefinition): number |
     throw new AuthenticationError(`the token is not valid for another ${seconds(start - now)} s; ${advice}`);
   }
   checkLifetime(payload, end, definition);
-  if (end === undefined) {
-    if (!requireExpiry) return undefined;
-    throw new AuthenticationError('the token has no "exp" claim, and "access.jwt.requireExpiry" is true');
-  }
+  if (end === undefined) return undefined;
   if (now < end + clockTolerance) return end + clockTolerance;
   throw new AuthenticationError(`the token expired ${seconds(now - end)} s ago; ${advice}`, {
     message: 'the token has expired',
@@ -160,7 +157,10 @@ function checkLifetime(payload: JWTPayload, end: number | undefined, definition:
   const { maxLifetime, clockTolerance = CLOCK_TOLERANCE } = definition;
   if (maxLifetime === undefined) return;
   const limit = `"access.jwt.maxLifetime" is ${maxLifetime / 1000} s`;
-  if (end === undefined) throw new AuthenticationError(`the token has no "exp" claim, and ${limit}`);
+  if (end === undefined)
+    throw new AuthenticationError(
+      'the token has no "exp" claim; issue it with one, or set "access.jwt.maxLifetime": "none"',
+    );
   const [now, issued = end] = [Date.now(), timeOf(payload, 'iat')];
   const lifetime = end - Math.min(now, issued);
   if (lifetime <= maxLifetime + clockTolerance) return;
@@ -170,7 +170,7 @@ function checkLifetime(payload: JWTPayload, end: number | undefined, definition:
       `the token's "iat" is ${Math.round((issued - now) / 1000)} s in the future, and ${limit}; ${advice}`,
     );
   }
-  const advice = 'issue tokens that expire sooner, with "exp" and "iat" in seconds';
+  const advice = 'issue tokens that expire sooner, with "exp" and "iat" in seconds, or set a higher limit or "none"';
   throw new AuthenticationError(`the token's lifetime is ${Math.round(lifetime / 1000)} s, but ${limit}; ${advice}`);
 }
 

@@ -11,9 +11,7 @@ export const findingSubjects = {
   'no-authentication': [],
   'no-audit-file': [],
   'literal-secret': [],
-  'no-token-expiry': [],
   unencrypted: ['listener'],
-  'claimable-role': ['role'],
   'privileged-role': ['role'],
   'writing-role': ['role'],
   'any-group': ['role'],
@@ -27,8 +25,15 @@ export const findingSubjects = {
 
 export type FindingName = keyof typeof findingSubjects;
 
+/** Findings that safe defaults have settled. An entry for one is accepted, so that it does not stop a start. */
+export const settledFindings = ['claimable-role', 'dropped-jobs', 'no-token-expiry'] as const;
+
+const findingNames = Object.keys(findingSubjects) as FindingName[];
+
 const acknowledgement = section('', {
-  finding: choice(Object.keys(findingSubjects) as FindingName[], 'Name of the finding.').required(),
+  finding: choice([...findingNames, ...settledFindings], 'Name of the finding.')
+    .with({ title: `one of ${findingNames.join(', ')}` })
+    .required(),
   role: nonEmpty('the name of a role', 'The role for which the finding is accepted.'),
   service: either(
     'the name or code of a service or queue',

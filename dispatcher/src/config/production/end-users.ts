@@ -57,11 +57,6 @@ function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: str
 function* roleFindings(definition: RoleDefinition, { jwt, anonymous }: AccessDefinition): Generator<Finding> {
   const { name: role, codes, admin, adminQueues, amqp = [], limits } = definition;
   const at = pathOf(definition);
-  const isUnlisted = jwt !== undefined && jwt.roles === undefined && role !== jwt.defaultRole;
-  if (isUnlisted) {
-    const message = 'any JWT can claim this role: list the roles that JWTs may have in "access.jwt.roles"';
-    yield { name: 'claimable-role', at, role, message };
-  }
   const who = role === anonymous ? 'anonymous clients' : 'JWTs';
   const privileges = [
     ...(admin.length > 0 || adminQueues !== undefined ? ['admin'] : []),

@@ -1,7 +1,7 @@
 // `check --production`: the part of the production checklist that a file can show.
 import type { JsonDocument } from '../document.js';
 import type { ConfigurationProblem } from '../problems.js';
-import { type Acknowledgement, findingSubjects, type SubjectKind } from './acknowledgements.js';
+import { type Acknowledgement, findingSubjects, type SubjectKind, settledFindings } from './acknowledgements.js';
 import { endUserFindings } from './end-users.js';
 import { Entries, type Entry, type Finding, type ValidFile } from './finding.js';
 import { connectionFindings, listenersOf } from './listeners.js';
@@ -37,6 +37,19 @@ export function findingsOf(document: JsonDocument, file: ValidFile): Configurati
   });
 }
 
+const isSettled = ({ finding }: Acknowledgement) => settledFindings.some((name) => name === finding);
+
+/** Warns of the acknowledgements that can be deleted. */
+export function checkAcknowledgements(document: JsonDocument, acknowledge: readonly Acknowledgement[] = []): void {
+  for (const [index, each] of acknowledge.entries()) {
+    if (isSettled(each))
+      document.warn(
+        ['acknowledge', index],
+        `the finding "${each.finding}" has been removed, so you can delete this entry`,
+      );
+  }
+}
+
 function subjectOf({ role, service, listener }: Acknowledgement): string {
   if (role !== undefined) return `role ${role}`;
   if (service !== undefined) return `service ${service}`;
@@ -51,7 +64,7 @@ function warnOfUnknownSubjects(document: JsonDocument, { input, configuration }:
     ...listenersOf(configuration).map(({ listener }) => `listener ${listener}`),
   ]);
   for (const [index, each] of (input.acknowledge ?? []).entries()) {
-    if (known.has(subjectOf(each))) continue;
+    if (known.has(subjectOf(each)) || isSettled(each)) continue;
     document.warn(['acknowledge', index], 'no single role, service or listener has this name, so this accepts nothing');
   }
 }

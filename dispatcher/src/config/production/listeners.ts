@@ -69,11 +69,6 @@ export function* connectionFindings(file: ValidFile): Generator<Finding> {
     const message = `a restart erases the record of operators' actions: set "access.audit.file"`;
     yield { name: 'no-audit-file', at: access === undefined ? [] : ['access'], message };
   }
-  if (access?.jwt?.requireExpiry === false && access.jwt.maxLifetime === undefined) {
-    const message =
-      'a token without "exp" is valid forever: set "access.jwt.maxLifetime" or "access.jwt.requireExpiry"';
-    yield { name: 'no-token-expiry', at: ['access', 'jwt'], message };
-  }
   for (const [at, text] of secretsOf(file)) {
     if (file.literalAt(text, at) !== text) continue;
     const message = `the secret is written in the file: use a placeholder, such as \${NAME} or \${file:PATH}`;

@@ -1,6 +1,6 @@
 import { dictionary, distinct, distinctAndNotEmpty, either, list, section } from '../containers.js';
 import type { In, Out, Table } from '../option.js';
-import { maxCode, parseCode, parseDuration } from '../units.js';
+import { maxCode, parseCode, parseDuration, patterns } from '../units.js';
 import {
   checkRange,
   choice,
@@ -134,6 +134,9 @@ const entries = <T extends Table>(text: string, fields: T) => list('a list', tex
 
 const MAX_LIFETIME = parseDuration('3650d')!;
 
+const LIFETIME = 'a duration above zero such as "2h", or "none"';
+const AUDIENCE = 'a string of 1 to 256 characters, or false';
+
 const SECRETS = 'a secret, or a list of 1 to 8 secrets';
 
 const jwt = section(
@@ -141,9 +144,12 @@ const jwt = section(
   {
     issuer: short(
       'a string',
-      "Required value of the `iss` claim. Without `jwksUrl`, `keysFile` and `secret`, the dispatcher finds the [identity provider's](jwt.md#identity-providers) keys at this URL.",
+      "Required value of the `iss` claim. `jwksUrl` needs it. Without `jwksUrl`, `keysFile` and `secret`, the dispatcher finds the [identity provider's](jwt.md#identity-providers) keys at this URL.",
     ),
     jwksUrl: long('a URL', 'URL of the signing keys (JWKS).'),
+    privateNetwork: flag(
+      'Whether the identity provider is in a private network, so that its keys may be fetched from another machine without TLS.',
+    ).with({ default: false }),
     keysFile: long('a path', 'File with the signing keys (JWKS or PEM), instead of `jwksUrl`.')
       .convert((path, files) => files.text(path))
       .storedAs('keys'),
@@ -157,16 +163,20 @@ const jwt = section(
     jwksCooldown: duration(
       'Minimum interval between the fetches that unknown keys trigger, and the delay before a failed fetch is retried.',
     ).default('5s'),
-    audience: short(
-      'a string',
-      'Value that the `aud` claim must contain. If it is not set, tokens with an `aud` claim are rejected.',
-    ),
+    audience: either(
+      AUDIENCE,
+      'Value that the `aud` claim must contain, or `false` if the tokens have no such claim. Required for public keys.',
+      short(AUDIENCE, ''),
+      flag('')
+        .with({ const: false })
+        .convert(() => undefined),
+    ).having({ defaultText: '`false` with only a `secret`' }),
     role: short(
       'the name of a claim',
       'Name or dotted path of the claim with the client\'s role or roles, such as `"realm_access.roles"`.',
     ).default('role'),
     defaultRole: roleName(
-      'Role of clients whose valid token names no defined role. If it is not set, they are rejected.',
+      'Role of clients whose valid token names none of `roles`. If it is not set, they are rejected.',
     ),
     algorithms: list(
       `a list of ${JWT_ALGORITHMS.join(', ')}`,
@@ -176,9 +186,6 @@ const jwt = section(
       .with(distinctAndNotEmpty)
       .having({ defaultText: 'all' }),
     clockTolerance: durationOrZero('Allowed clock skew for the `exp` and `nbf` claims.').default('5s'),
-    requireExpiry: flag('Whether tokens without `exp` are rejected.').having({
-      defaultText: '`false` with `keysFile`, otherwise `true`',
-    }),
     user: short(
       'the name of a claim',
       'Name or dotted path of the claim that [names the user](jwt.md#naming-the-user), as a string or an integer.',
@@ -189,11 +196,18 @@ const jwt = section(
       roleName('A role that a token can claim.'),
     )
       .with(distinct)
-      .having({ defaultText: 'all' }),
-    maxLifetime: duration(
-      'Longest accepted time until `exp`, counted from `iat` and from now. Tokens without `exp` are then rejected.',
-      MAX_LIFETIME,
-    ),
+      .default([]),
+    maxLifetime: matching(
+      `^none$|${patterns.duration}`,
+      LIFETIME,
+      'Longest accepted time until `exp`, counted from `iat` and from now. Only `"none"` accepts tokens without `exp`.',
+    )
+      .default('400d')
+      .convert((given) => parseDuration(given))
+      .checking((given, at, report) => {
+        if ((parseDuration(given) ?? 0) > MAX_LIFETIME)
+          report(at, `${given} is too long; write at most "3650d", or "none"`);
+      }),
   },
 );
 

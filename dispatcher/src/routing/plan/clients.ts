@@ -17,7 +17,7 @@ export const isOpen = ({ tokens, access }: Configuration): boolean => tokens.len
 /** Returns the names of the roles that a JWT can have. */
 export function claimableRoles({ roles, jwt }: AccessDefinition): string[] {
   const names = jwt === undefined ? [] : roles.map(({ name }) => name);
-  return names.filter((name) => name === jwt!.defaultRole || (jwt!.roles?.includes(name) ?? true));
+  return names.filter((name) => name === jwt!.defaultRole || jwt!.roles.includes(name));
 }
 
 const ANONYMOUS = 'clients without a token';

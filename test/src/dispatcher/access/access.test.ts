@@ -138,10 +138,10 @@ test('accepts a valid JWT with the role in its claim, and rejects invalid JWTs',
   const other = generateKeyPairSync('ed25519');
   const keysFile = join(temporaryFolder(t), 'keys.pem');
   writeFileSync(keysFile, `\uFEFF${publicKey.export({ type: 'spki', format: 'pem' })}`.replaceAll('\n', '\r\n'));
-  const jwt = { algorithms: ['EdDSA'], keysFile, issuer: 'here', audience: 'trunkline' };
+  const jwt = { algorithms: ['EdDSA'], keysFile, issuer: 'here', audience: 'trunkline', roles: ['viewer'] };
   const local = await InProcessDaemon.start(t, services, { access: { ...access, jwt } });
   const soon = (ms: number) => (Date.now() + ms) / 1000;
-  const good = { sub: 'ada', role: 'viewer', iss: 'here', aud: 'trunkline' };
+  const good = { sub: 'ada', role: 'viewer', iss: 'here', aud: 'trunkline', exp: soon(3600_000) };
   const signed = (claims: object, key: KeyObject = privateKey, header: object = { alg: 'EdDSA' }) => {
     const parts = [header, { ...good, ...claims }].map((part) =>
       Buffer.from(JSON.stringify(part)).toString('base64url'),

@@ -57,7 +57,9 @@ test('a transaction cannot be committed after its write permission is lost', asy
 
 test('user_id must be the subject of a JWT, whatever user name the client gave', async (t) => {
   const roles = { app: { amqp: 'all', admin: ['queues'] } };
-  const daemon = await SecuredDaemon.start(t, [], { access: { roles, jwt: trusting(t, key) } });
+  const daemon = await SecuredDaemon.start(t, [], {
+    access: { roles, jwt: { ...trusting(t, key), roles: Object.keys(roles) } },
+  });
   const token = key.sign({ sub: 'shop', role: 'app' });
   const channel = await (await daemon.amqp('billing', token)).channel();
   channel.publish('amq.direct', '', BODY, { userId: 'shop' });
@@ -79,7 +81,9 @@ test('user_id must be the subject of a JWT, whatever user name the client gave',
 
 test("update-secret grants the new token's permissions, and refuses the token of another subject", async (t) => {
   const roles = { writer: { amqp: 'all' }, reader: { amqp: { '/': { read: '.*' } } } };
-  const daemon = await SecuredDaemon.start(t, [], { access: { roles, jwt: trusting(t, key) } });
+  const daemon = await SecuredDaemon.start(t, [], {
+    access: { roles, jwt: { ...trusting(t, key), roles: Object.keys(roles) } },
+  });
   const { connection, channel } = await daemon.amqp('', key.sign({ sub: 'app', role: 'reader' }));
   await assert.rejects((await channel()).assertQueue('jobs'), /403/);
   await connection.updateSecret(Buffer.from(key.sign({ sub: 'app', role: 'writer' })), '');

@@ -4,6 +4,7 @@ import { connect } from '@trunkline/subscriber';
 import { EventReader, SSE } from '../../support/event-reader.js';
 import { quiet } from '../../support/in-process-daemon.js';
 import { pushed } from '../../support/pushed.js';
+import { NEXT_MONTH } from '../../support/shared-secret.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from './secured-daemon.js';
 
@@ -80,7 +81,7 @@ test('the configured claim names the user exactly, and leaves claims.sub as it i
   );
   const exact = ['0', '42', '9007199254740993', '18446744073709551615', '-9223372036854775807'];
   for (const id of [...exact, '"ada"', '1.5', '1e30', 'null', '[1]']) {
-    const client = await open(key.signJson(`{"sub":"other","app":{"id":${id}}}`));
+    const client = await open(key.signJson(`{"exp":${NEXT_MONTH},"sub":"other","app":{"id":${id}}}`));
     await client.subscribe(1, { params: { user: 'other' } }).accepted();
   }
   const names = [...daemon.local.dispatcher.peers.values()].map(({ principal }) => principal.name);

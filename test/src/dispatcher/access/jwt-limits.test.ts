@@ -14,7 +14,9 @@ const seconds = (offset: number) => Math.floor(Date.now() / 1000) + offset;
 
 async function start(t: TestContext, options: object) {
   const trusted = trusting(t, key);
-  const access = (more: object) => ({ access: { roles, tokens: [namedToken('admin')], jwt: { ...trusted, ...more } } });
+  const access = (more: object) => ({
+    access: { roles, tokens: [namedToken('admin')], jwt: { ...trusted, roles: Object.keys(roles), ...more } },
+  });
   const daemon = await SecuredDaemon.start(t, services, access(options));
   return {
     daemon,
@@ -24,10 +26,21 @@ async function start(t: TestContext, options: object) {
   };
 }
 
-test('without a list, a JWT can claim any role, which causes a warning', async (t) => {
-  const { purge, logs } = await start(t, {});
-  assert.equal(await purge(key.sign({ role: 'admin' })), 200);
-  assert.ok(logs(/any JWT can claim the admin permissions of \\"admin/));
+test('without a list, a JWT has only the default role', async (t) => {
+  const { purge } = await start(t, { roles: undefined, defaultRole: 'guest' });
+  assert.equal(await purge(key.sign({ role: 'admin' })), 403);
+});
+
+test('a token needs an expiry within 400 days, unless maxLifetime is "none"', async (t) => {
+  const { purge, reload } = await start(t, {});
+  const day = 86_400;
+  const tokens = [seconds(399 * day), seconds(401 * day), Date.now(), undefined].map((exp) =>
+    key.sign({ role: 'admin', exp }),
+  );
+  assert.deepEqual(await Promise.all(tokens.map(purge)), [200, 401, 401, 401]);
+  await reload({ maxLifetime: 'none' });
+  assert.deepEqual(await Promise.all(tokens.map(purge)), [200, 200, 200, 200]);
+  assert.equal(await purge(key.sign({ role: 'admin', exp: seconds(-day) })), 401);
 });
 
 test('a JWT has only the listed roles and the default role', async (t) => {
@@ -36,13 +49,12 @@ test('a JWT has only the listed roles and the default role', async (t) => {
   assert.ok(logs(/none of the token's roles .*access\.jwt\.roles/));
   assert.equal(await purge(key.sign({ role: ['admin', 'customer'] })), 403);
   assert.equal(await purge('admin'), 200);
-  assert.ok(!logs(/any JWT can claim/));
   await reload({ roles: [], defaultRole: 'guest' });
   for (const role of ['admin', 'guest']) assert.equal(await purge(key.sign({ role })), 403);
 });
 
 test('maxLifetime counts from iat and from now, and requires exp', async (t) => {
-  const { daemon, logs } = await start(t, { maxLifetime: '1h', requireExpiry: false });
+  const { daemon, logs } = await start(t, { maxLifetime: '1h' });
   for (const [claims, status] of [
     [{ exp: seconds(3600) }, 200],
     [{ iat: seconds(-3000), exp: seconds(600) }, 200],

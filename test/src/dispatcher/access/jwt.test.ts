@@ -21,7 +21,7 @@ async function start(t: TestContext, jwt: object) {
   const more = { http: '127.0.0.1:0', amqp: { address: '127.0.0.1:0' } };
   const local = await InProcessDaemon.start(t, [], {
     ...more,
-    access: { roles, jwt: { audience: 'trunkline', ...jwt } },
+    access: { roles, jwt: { audience: 'trunkline', roles: Object.keys(roles), ...jwt } },
   });
   const request = (token: string, path = '/api/status') =>
     fetch(local.dispatcher.httpAddress + path, { headers: { authorization: `Bearer ${token}` } });
@@ -45,7 +45,6 @@ test('logs the reason for each rejected token, and never the token', async (t) =
     keysFile: keysFile(t),
     issuer: 'here',
     algorithms: ['EdDSA'],
-    requireExpiry: true,
   });
   const sign = (claims: object, by = key) => by.sign({ iss: 'here', ...claims });
   const cases: [string, RegExp][] = [
@@ -70,12 +69,11 @@ test('logs the reason for each rejected token, and never the token', async (t) =
   for (const part of cases.flatMap(([token]) => token.split('.'))) assert.ok(!written.includes(part), part);
 });
 
-test('without an audience, rejects tokens that name one and says what to configure', async (t) => {
-  const { local, status, reason } = await start(t, { keysFile: keysFile(t), audience: undefined });
-  assert.equal(await status(key.sign({ aud: undefined, exp: undefined })), 200);
+test('with the audience false, rejects tokens that name one and says what to configure', async (t) => {
+  const { local, status, reason } = await start(t, { keysFile: keysFile(t), audience: false });
+  assert.equal(await status(key.sign({ aud: undefined })), 200);
   assert.match(await reason(key.sign({ aud: 'wiki' })), /"wiki", but "access.jwt.audience" is not set/);
   await assert.rejects(connect(local.address, { ...quiet, token: key.sign() }), /set "access.jwt.audience"/);
-  assert.ok(local.logged.some(({ msg }) => /"audience" is not set/.test(String(msg))));
 });
 
 test('reads roles from lists and nested claims, and adds up their permissions', async (t) => {
@@ -120,7 +118,10 @@ test('tries every PEM key whose type fits the algorithm', async (t) => {
   );
   const { status } = await start(t, { keysFile: keysFile(t, pem.join('')) });
   for (const [alg, { privateKey }] of Object.entries(pairs)) {
-    const token = await new SignJWT({ role: 'viewer', aud: 'trunkline' }).setProtectedHeader({ alg }).sign(privateKey);
+    const token = await new SignJWT({ role: 'viewer', aud: 'trunkline' })
+      .setExpirationTime('1h')
+      .setProtectedHeader({ alg })
+      .sign(privateKey);
     assert.equal(await status(token), 200, alg);
   }
 });
@@ -143,7 +144,7 @@ test('accepts a token of 16 KiB on every listener, whatever AMQP frame size is n
 
 test('fetches the keys again for an unknown key, at most once per cooldown', async (t) => {
   const server = await KeyServer.start(t, key);
-  const { local, status } = await start(t, { jwksUrl: `${server.url}/keys`, jwksCooldown: '1h' });
+  const { local, status } = await start(t, { ...server.settings, jwksCooldown: '1h' });
   for (let count = 0; count < 3; count++) assert.equal(await status(key.sign()), 200);
   assert.equal(server.fetches, 1);
   const [next, encryption, last] = [new SigningKey('next'), new SigningKey('encryption'), new SigningKey('last')];
@@ -160,7 +161,7 @@ test('fetches the keys again for an unknown key, at most once per cooldown', asy
 test('a key that the provider replaces under the same ID ends only the sessions of the old key', async (t) => {
   const [kept, replacement] = [new SigningKey('kept'), new SigningKey(key.kid)];
   const server = await KeyServer.start(t, key, kept);
-  const { local, status } = await start(t, { jwksUrl: `${server.url}/keys`, jwksRefresh: '20ms' });
+  const { local, status } = await start(t, { ...server.settings, jwksRefresh: '20ms' });
   const statesOf = async (token: string) => {
     const client = await connect(local.address, { ...quiet, token });
     t.after(() => client.close());
@@ -193,6 +194,7 @@ test('keeps the cached keys when the provider answers wrongly, also across a rel
     [answer('x'.repeat(2 ** 20)), /larger than/],
     [answer({ issuer: 'elsewhere' }), /issuer is "elsewhere"/],
     [answer({ issuer: server.url, jwks_uri: 'data:,' }), /not an https URL/],
+    [answer({ issuer: server.url, jwks_uri: 'http://id.invalid/keys' }), /id.invalid.*not an https URL/],
     [answer({ issuer: server.url, jwks_uri: `${server.url}/keys` }), /malformed/],
   ];
   for (const [fault, expected] of faults) {
@@ -209,7 +211,7 @@ test('keeps the cached keys when the provider answers wrongly, also across a rel
 test('starts while the provider is down, and lets waiting clients in once it is back', async (t) => {
   const server = await KeyServer.start(t, key);
   server.fault = (request) => request.destroy();
-  const { local, reason } = await start(t, { jwksUrl: `${server.url}/keys`, jwksCooldown: '50ms' });
+  const { local, reason } = await start(t, { ...server.settings, jwksCooldown: '50ms' });
   assert.match(await reason(key.sign()), /not been able to fetch/);
   const connecting = connect(local.address, { ...quiet, token: key.sign() });
   await until(() => local.dispatcher.core.audit.results.get('UNAUTHENTICATED')! > 1, 'the client is rejected');

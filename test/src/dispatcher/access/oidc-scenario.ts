@@ -66,6 +66,7 @@ export async function runOidcScenario(t: TestContext, lifetime: number): Promise
     issuer: oidc.url,
     audience: AUDIENCE,
     role: 'realm_access.roles',
+    roles: ['viewer', 'feed'],
     jwksRefresh: '250ms',
     clockTolerance: '1s',
   };

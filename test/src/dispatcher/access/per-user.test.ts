@@ -7,6 +7,7 @@ import { RoleTable } from '../../../../dispatcher/dist/access/role-table.js';
 import { simCredentials } from '../../sim/access.js';
 import { quiet } from '../../support/in-process-daemon.js';
 import { configure } from '../../support/memory-dispatcher.js';
+import { NEXT_MONTH } from '../../support/shared-secret.js';
 import { until } from '../../support/wait.js';
 import { namedToken, SecuredDaemon, SigningKey, trusting } from './secured-daemon.js';
 
@@ -26,7 +27,7 @@ const key = new SigningKey();
 
 async function start(t: TestContext) {
   const tokens = [namedToken('feed'), namedToken('bob', 'customer')];
-  const access = { roles, tokens, jwt: trusting(t, key), anonymous: 'customer' };
+  const access = { roles, tokens, jwt: { ...trusting(t, key), roles: Object.keys(roles) }, anonymous: 'customer' };
   const daemon = await SecuredDaemon.start(t, services, { access });
   const provider = await connectPublisher(daemon.local.address, { ...quiet, token: 'feed' });
   t.after(() => provider.close());
@@ -77,7 +78,7 @@ test('a restriction admits only the params that match the claims, and equal requ
 
 test('64-bit IDs in claims are compared exactly', async (t) => {
   const { watch } = await start(t);
-  const token = key.signJson('{"role":"member","accounts":[9007199254740993]}');
+  const token = key.signJson(`{"exp":${NEXT_MONTH},"role":"member","accounts":[9007199254740993]}`);
   assert.equal((await watch(token, TRADES, { account: 9007199254740993n })).state, 'live');
   assert.equal((await watch(token, TRADES, { account: 9007199254740992n })).state, 'FORBIDDEN');
 });

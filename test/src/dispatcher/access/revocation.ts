@@ -30,7 +30,9 @@ const [oldKey, key] = [new SigningKey(), new SigningKey()];
 function configuration(t: TestContext, access: object = {}, tokens = ['shared']): object {
   const roles = { owner: everything, granted: everything, nothing };
   const named = [namedToken('owner'), namedToken('bystander', 'owner'), namedToken('user', 'granted')];
-  return { tokens, access: { roles, tokens: named, jwt: trusting(t, oldKey, key), ...access } };
+  const given = { roles, jwt: trusting(t, oldKey, key), ...access };
+  const jwt = { ...given.jwt, roles: Object.keys(given.roles) };
+  return { tokens, access: { roles, tokens: named, ...access, jwt } };
 }
 
 interface Revocation {

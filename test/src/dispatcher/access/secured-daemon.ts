@@ -28,11 +28,11 @@ export class SigningKey {
   }
 }
 
-/** Writes public keys to a new file, and returns the `access.jwt` section that trusts them. */
+/** Writes public keys to a new file, and returns the `access.jwt` settings that trust them. They name no role. */
 export function trusting(t: TestContext, ...keys: SigningKey[]): object {
   const keysFile = join(temporaryFolder(t), 'keys.pem');
   writeFileSync(keysFile, keys.map(({ pem }) => pem).join(''));
-  return { algorithms: ['EdDSA'], keysFile };
+  return { algorithms: ['EdDSA'], keysFile, audience: false };
 }
 
 /** A dispatcher with a native, an HTTP and an AMQP listener, and clients for the last two. */

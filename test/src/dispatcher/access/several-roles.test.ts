@@ -52,7 +52,14 @@ test('a role filter is lifted only by a role that grants the same service withou
 test('a reload applies to all roles that a JWT names, including a role that the reload adds', async () => {
   const verify = async () => ({ name: 'ada', role: ['eu', 'us'], expires: undefined });
   const tools: CredentialTools = { ...simCredentials, verify };
-  const jwt = { algorithms: [], keys: '', issuer: undefined, audience: undefined, role: 'roles' };
+  const jwt = {
+    algorithms: [],
+    keys: '',
+    issuer: undefined,
+    audience: undefined,
+    role: 'roles',
+    roles: roles.map(({ name }) => name),
+  };
   const access = (defined: RoleDefinition[]) =>
     new Access({ roles: defined, tokens: [], jwt, anonymous: undefined }, [], tools);
   const principal = (await access(roles.slice(0, 1)).identify('eyJa.b.c')) as Principal;

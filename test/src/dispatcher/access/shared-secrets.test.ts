@@ -14,7 +14,9 @@ const ada = { sub: 'ada', role: 'viewer' };
 const bearer = (token: string) => ({ ...SSE, authorization: `Bearer ${token}` });
 
 async function start(t: TestContext, jwt: object) {
-  const site = await Site.start(t, [{ code: 1 }], { access: { roles, tokens: [namedToken('feed')], jwt } });
+  const site = await Site.start(t, [{ code: 1 }], {
+    access: { roles, tokens: [namedToken('feed')], jwt: { roles: ['viewer'], ...jwt } },
+  });
   /** Returns `accepted`, or the logged reason for the rejection. */
   const verdict = async (token: string) =>
     (await site.get('/api/status', bearer(token))).status === 200
@@ -48,7 +50,10 @@ test('secrets and public keys work side by side, and neither stands in for the o
   const forged = signWithSecret(claims, readFileSync(keysFile, 'utf8'));
   assert.match(await verdict(forged), /does not match "access.jwt.secret"/);
   assert.match(await verdict(signWithSecret(claims, SECRET, 'EdDSA')), /does not match the signing key/);
-  assert.match(await (await start(t, { keysFile })).verdict(forged), /"HS256" requires "access.jwt.secret"/);
+  assert.match(
+    await (await start(t, { keysFile, audience: false })).verdict(forged),
+    /"HS256" requires "access.jwt.secret"/,
+  );
 });
 
 test('a rotation disconnects only the clients of a removed secret, and reveals no secret', async (t) => {
@@ -56,7 +61,10 @@ test('a rotation disconnects only the clients of a removed secret, and reveals n
   const [oldToken, newToken] = [signWithSecret(ada), signWithSecret(ada, NEXT)];
   const rotate = async (secret: unknown) => {
     const file = JSON.parse(readFileSync(site.local.file, 'utf8'));
-    writeFileSync(site.local.file, JSON.stringify({ ...file, access: { ...file.access, jwt: { secret } } }));
+    writeFileSync(
+      site.local.file,
+      JSON.stringify({ ...file, access: { ...file.access, jwt: { secret, roles: ['viewer'] } } }),
+    );
     const report = await site.local.daemon.reload();
     const view = await site.get('/api/configuration', bearer(newToken));
     assert.equal(view.status, 200);

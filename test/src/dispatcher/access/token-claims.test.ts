@@ -18,7 +18,7 @@ async function start(t: TestContext, roles: object, jwt: object = {}) {
   const access = {
     roles: { ...roles, feed: { provide: 'all', publish: 'all' } },
     tokens: [namedToken('feed')],
-    jwt: { ...trusting(t, key), ...jwt },
+    jwt: { ...trusting(t, key), roles: Object.keys(roles), ...jwt },
   };
   const daemon = await SecuredDaemon.start(t, services, { access });
   const provider = await connectProvider(daemon.local.address, { ...quiet, token: 'feed' });

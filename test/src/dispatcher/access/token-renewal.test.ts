@@ -19,7 +19,14 @@ async function start() {
   const context = runtime.context();
   const date = () => Math.round(context.clock.now());
   const base = configure([{ code: 1 }], { access: { roles: { viewer: { subscribe: 'all' }, nobody: {} } } });
-  const jwt = { algorithms: [], keys: '', issuer: undefined, audience: undefined, role: '' };
+  const jwt = {
+    algorithms: [],
+    keys: '',
+    issuer: undefined,
+    audience: undefined,
+    role: '',
+    roles: base.access!.roles.map(({ name }) => name),
+  };
   const configuration = { ...base, access: { ...base.access!, jwt } };
   /** The verification of these tokens waits for the promise, and fails if it rejects. */
   const slowChecks = new Map<string, Promise<void>>();

@@ -163,7 +163,7 @@ test('of several roles, the most generous one that allows a request sets the lim
 
 test('native, WebSocket, HTTP and AMQP clients share the session limit, even if they log in at once', async (t) => {
   const key = new SigningKey();
-  const access = { ...accessWith({ maxSessions: 3 }), jwt: trusting(t, key) };
+  const access = { ...accessWith({ maxSessions: 3 }), jwt: { ...trusting(t, key), roles: ['user'] } };
   const daemon = await SecuredDaemon.start(t, services, { access });
   const token = key.sign({ sub: 'eve', role: 'user' });
   const { connection } = await daemon.amqp('eve', token);

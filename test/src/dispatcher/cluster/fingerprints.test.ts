@@ -42,7 +42,7 @@ const file = {
   access: {
     roles: { a: { subscribe: [1], filter: 'true', restrict: { '1': 'true' }, amqp: { '/': 'all' }, admin: ['view'] } },
     tokens: [{ role: 'a', name: 'n', sha256: 'a'.repeat(64) }],
-    jwt: { issuer: 'https://id.example', audience: 'x' },
+    jwt: { issuer: 'https://id.example', audience: 'x', roles: ['a'] },
     anonymous: 'a',
   },
 };
@@ -57,7 +57,7 @@ test('an unchanged file keeps its fingerprints within a major version (see "Addi
   ] as const;
   for (const [home, table] of expected) {
     const hashes = hashesOf(parse({ ...file, cluster: { ...file.cluster, home } }));
-    assert.deepEqual(hashes, { table, access: '8c86540c', queues: 'f2f4d726' });
+    assert.deepEqual(hashes, { table, access: '362cb531', queues: 'f2f4d726' });
   }
 });
 

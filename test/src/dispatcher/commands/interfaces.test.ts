@@ -21,7 +21,7 @@ async function open(t: TestContext, more: object = {}) {
   const access = {
     roles,
     tokens: [namedToken('shop'), namedToken('ada', 'buyer')],
-    jwt: trusting(t, key),
+    jwt: { ...trusting(t, key), roles: Object.keys(roles) },
     anonymous: 'buyer',
   };
   const services = [

@@ -82,17 +82,10 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
   ],
   ['no audit file', (file) => delete file.access.audit, ['no-audit-file'], 'access.audit.file'],
   ['a secret in the file', (file) => (file.access.jwt.secret = 's'.repeat(32)), ['literal-secret'], 'placeholder'],
-  ['tokens that never expire', (file) => (file.access.jwt.requireExpiry = false), ['no-token-expiry'], 'maxLifetime'],
   ['a public TCP port', (file) => (file.listen = ['tcp://0.0.0.0:7400']), ['unencrypted'], '"curve"'],
   ['a public WebSocket port', (file) => file.listen.push('ws://[::]:7401'), ['unencrypted'], 'wss://'],
   ['a public HTTP port', (file) => (file.http = '0.0.0.0:7480'), ['unencrypted'], 'http.tls'],
   ['a public AMQP port', (file) => (file.amqp = { address: '0.0.0.0:5672' }), ['unencrypted'], 'amqp.tls'],
-  [
-    'no list of roles',
-    (file) => delete file.access.jwt.roles,
-    ['claimable-role', 'claimable-role', 'privileged-role', 'unlimited-role'],
-    'access.jwt.roles',
-  ],
   ['customers that can provide', (file) => (customer(file).provide = [1]), ['privileged-role'], '"provide"'],
   ['a missing limit', (file) => delete customer(file).limits.maxMessage, ['unlimited-role'], '"maxMessage"'],
   [
@@ -202,6 +195,25 @@ test('an acknowledgement covers only what it names', async (t) => {
     warnings.map(({ message }) => message),
     [/this accepts nothing/],
   );
+});
+
+test('an acknowledgement of a removed finding is removable, and a misspelt one is an error', async (t) => {
+  const acknowledge = [
+    { finding: 'claimable-role', role: 'gone' },
+    { finding: 'dropped-jobs', service: 'jobs' },
+    { finding: 'no-token-expiry' },
+  ];
+  for (const flags of [[], ['--production']]) {
+    const { exit, warnings } = await check(t, { ...ready(), acknowledge }, flags);
+    assert.deepEqual(
+      [exit, ...warnings.map(({ message }) => message)],
+      [
+        0,
+        ...acknowledge.map(({ finding }) => `the finding "${finding}" has been removed, so you can delete this entry`),
+      ],
+    );
+  }
+  expectLines(linesOf({ ...minimal, acknowledge: [{ finding: 'any-usr', role: 'a' }] }), [/did you mean "any-user"/]);
 });
 
 test('an acknowledgement names exactly one subject', () => {

@@ -100,7 +100,10 @@ test('a damaged chain and a missing key do not hold back a new JWT key', async (
     return { authorization: `Bearer ${await token.sign(privateKey)}` };
   };
   const first = await writeKey();
-  const access = { roles: { viewer: { admin: ['view'] } }, jwt: { algorithms: ['EdDSA'], keysFile } };
+  const access = {
+    roles: { viewer: { admin: ['view'] } },
+    jwt: { algorithms: ['EdDSA'], keysFile, audience: false, roles: ['viewer'] },
+  };
   const { subjects, request, warnings } = await start(t, path, { access });
   const status = async (headers: object) => (await request('/api/status', headers)).resume().statusCode;
   assert.equal(await status(first), 200);

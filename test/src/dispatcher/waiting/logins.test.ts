@@ -71,7 +71,7 @@ test('a password that was not checked is not reported as wrong', async (t) => {
 
 test('logins that wait for signing keys share one download', async (t) => {
   const server = await KeyServer.start(t, new SigningKey('one'));
-  const jwt = { issuer: server.url, audience: 'trunkline' };
+  const jwt = { issuer: server.url, audience: 'trunkline', roles: ['viewer'] };
   const { access } = configure([], { access: { roles: { viewer: {} }, jwt } });
   const keys = new ProviderKeys(access!.jwt!.provider!, { log: silentLog, keysWithdrawn() {} });
   t.after(() => keys.close());

@@ -4,7 +4,7 @@ import type { CredentialTools } from '../../../../dispatcher/dist/access/access.
 import { joinCluster } from '../../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { SimProcess } from '../../support/simulated-runtime.js';
-import { DATE } from '../access.js';
+import { accessFor, DATE } from '../access.js';
 import { noHandlers } from '../dispatcher-process.js';
 import { limits } from '../scenario.js';
 import { providerAddress } from '../streams/deployment.js';
@@ -52,8 +52,7 @@ export class Host {
       listen: [this.address],
       drain: scenario.profile === 'graceful' ? '5s' : '500ms',
       session: { heartbeat: '1s', patience: `${PATIENCE}ms` },
-      // The simulated credentials never fetch this URL.
-      access: { roles, jwt: { jwksUrl: 'https://127.0.0.1/keys', clockTolerance: '1ms' } },
+      access: accessFor(roles, { clockTolerance: '1ms' }),
     });
   }
 

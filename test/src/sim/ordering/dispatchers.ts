@@ -6,7 +6,7 @@ import { Replica } from '../../../../dispatcher/dist/replication/replica.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { SimProcess } from '../../support/simulated-runtime.js';
 import { SimulatedDisk } from '../../support/simulated-store.js';
-import { DATE } from '../access.js';
+import { accessFor, DATE } from '../access.js';
 import { noHandlers } from '../dispatcher-process.js';
 import { MemoryDisk } from '../replication/memory-copy.js';
 import { limits } from '../scenario.js';
@@ -30,14 +30,10 @@ const credentials: CredentialTools = {
   },
 };
 
-const access = {
-  roles: {
-    ...Object.fromEntries(REGIONS.map((name) => [name, { consume: 'all', filter: `attrs.region == "${name}"` }])),
-    all: { consume: 'all', publish: 'all', admin: ['view', 'queues'] },
-  },
-  // The simulated credentials never fetch this URL.
-  jwt: { jwksUrl: 'https://127.0.0.1/keys' },
-};
+const access = accessFor({
+  ...Object.fromEntries(REGIONS.map((name) => [name, { consume: 'all', filter: `attrs.region == "${name}"` }])),
+  all: { consume: 'all', publish: 'all', admin: ['view', 'queues'] },
+});
 
 /** One dispatcher and its disk, across all its restarts. */
 export class Host {

@@ -9,6 +9,7 @@ import { connect } from '@trunkline/subscriber';
 import { type DaemonProcess, logOf, startDaemon, temporaryFolder } from '../../support/cli-daemon.js';
 import { SigningKey } from '../../support/identity-provider.js';
 import { relayTo } from '../../support/memory-relays.js';
+import { NEXT_MONTH } from '../../support/shared-secret.js';
 import { Dice } from '../../support/simulated-runtime.js';
 import { until } from '../../support/wait.js';
 import { Application, drawTerms, plainTerms } from './application.js';
@@ -79,12 +80,15 @@ class BlackBox implements Stage {
   }
 
   private configuration(tier: number, options: Options): object {
-    const token = this.key.sign({ sub: 'relay', role: 'relay', exp: 4e9 });
+    const token = this.key.sign({ sub: 'relay', role: 'relay', exp: NEXT_MONTH });
     this.model.configure(tier, settingsOf(options));
     return {
       http: '127.0.0.1:0',
       session: { heartbeat: `${HEARTBEAT}ms` },
-      access: { roles: rolesOf(options), jwt: { keysFile: this.keysFile, audience: 'trunkline' } },
+      access: {
+        roles: rolesOf(options),
+        jwt: { keysFile: this.keysFile, audience: 'trunkline', roles: Object.keys(rolesOf(options)) },
+      },
       services: servicesOf(options, tier === 0 ? 'dynamic' : [relayTo(this.daemons[0]!.address, { token })]),
     };
   }

@@ -2,7 +2,7 @@ import type { Claims, CredentialTools } from '../../../../dispatcher/dist/access
 import { configure } from '../../support/memory-dispatcher.js';
 import { relayTo } from '../../support/memory-relays.js';
 import type { SimulatedRuntime } from '../../support/simulated-runtime.js';
-import { DATE } from '../access.js';
+import { accessFor, DATE } from '../access.js';
 import type { Network } from '../network.js';
 import { limits } from '../scenario.js';
 import { addressesOf, type Host, type Place, Tiers } from '../tiers.js';
@@ -66,8 +66,7 @@ export class Deployment {
       listen: [address],
       drain: '500ms',
       session: { outbox, receiveWindow, heartbeat: '1s', patience: `${scenario.patience}ms` },
-      // The simulated credentials never fetch this URL.
-      access: { roles: rolesOf(options), jwt: { jwksUrl: 'https://127.0.0.1/keys', clockTolerance: '1ms' } },
+      access: accessFor(rolesOf(options), { clockTolerance: '1ms' }),
     });
   }
 

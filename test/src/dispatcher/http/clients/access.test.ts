@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { adminHeaders } from '../../../support/admin-token.js';
 import { SSE } from '../../../support/event-reader.js';
 import { RawHttp, requestText } from '../../../support/raw-http.js';
+import { NEXT_MONTH } from '../../../support/shared-secret.js';
 import { namedToken, SigningKey, trusting } from '../../access/secured-daemon.js';
 import { failure, Site } from './site.js';
 
@@ -23,7 +24,11 @@ const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const viewer = bearer('viewer');
 
 function startSecured(t: TestContext): Promise<Site> {
-  const access = { roles, tokens: [namedToken('feed'), namedToken('viewer')], jwt: trusting(t, key) };
+  const access = {
+    roles,
+    tokens: [namedToken('feed'), namedToken('viewer')],
+    jwt: { ...trusting(t, key), roles: Object.keys(roles) },
+  };
   return Site.start(t, services, { access });
 }
 
@@ -70,7 +75,7 @@ test('a stream ends with its token, and resumes with a new one', async (t) => {
     code: 'UNAUTHENTICATED',
   });
   (await site.source()).respond('meanwhile');
-  await (await site.open(`/services/1/stream?after=${reader.lastId}`, token(2 ** 32))).received('meanwhile');
+  await (await site.open(`/services/1/stream?after=${reader.lastId}`, token(NEXT_MONTH))).received('meanwhile');
 });
 
 test('other sites can neither navigate nor post to the paths, and listed origins get CORS headers', async (t) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Subscription } from '@trunkline/publisher';
+import { NEXT_MONTH } from '../../../support/shared-secret.js';
 import { Dice } from '../../../support/simulated-runtime.js';
 import { until } from '../../../support/wait.js';
 import { namedToken, SigningKey, trusting } from '../../access/secured-daemon.js';
@@ -20,11 +21,14 @@ const roles = {
 };
 const key = new SigningKey();
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
-const as = (sub: string, role: string, exp = 2 ** 32) => bearer(key.sign({ sub, role, exp }));
+const as = (sub: string, role: string, exp = NEXT_MONTH) => bearer(key.sign({ sub, role, exp }));
 const feed = bearer('feed');
 
 function start(t: TestContext, more: object = {}): Promise<Site> {
-  return Site.start(t, services, { access: { roles, tokens: [namedToken('feed')], jwt: trusting(t, key) }, ...more });
+  return Site.start(t, services, {
+    access: { roles, tokens: [namedToken('feed')], jwt: { ...trusting(t, key), roles: Object.keys(roles) } },
+    ...more,
+  });
 }
 
 async function reload({ local }: Site, changed: object[], more: object): Promise<void> {
@@ -134,10 +138,16 @@ test('a direct read obeys restrictions, expiry and reloads', async (t) => {
   assert.equal(failure(await site.get(path, expiring)), '401 UNAUTHENTICATED');
   now.mock.restore();
 
-  const access = { roles: { ...roles, own: { subscribe: [4] } }, tokens: [namedToken('feed')], jwt: trusting(t, key) };
+  const access = {
+    roles: { ...roles, own: { subscribe: [4] } },
+    tokens: [namedToken('feed')],
+    jwt: { ...trusting(t, key), roles: Object.keys(roles) },
+  };
   await reload(site, services, { access });
   assert.equal(failure(await site.get(path, ada)), '403 FORBIDDEN');
-  await reload(site, services, { access: { ...access, roles, jwt: trusting(t, new SigningKey()) } });
+  await reload(site, services, {
+    access: { ...access, roles, jwt: { ...trusting(t, new SigningKey()), roles: Object.keys(roles) } },
+  });
   assert.equal(failure(await site.get(path, ada)), '401 UNAUTHENTICATED');
   const renamed = [
     { ...services[0], name: 'first' },

@@ -21,7 +21,7 @@ const post = (path: string, token: string, body = '12') => requestText(`POST ${p
 const users = ({ sessions }: Site) => sessions.map(({ principal }) => principal.name).sort();
 
 async function start(t: TestContext, more: object = {}) {
-  const access = { roles, tokens, jwt: trusting(t, key) };
+  const access = { roles, tokens, jwt: { ...trusting(t, key), roles: Object.keys(roles) } };
   const site = await Site.start(t, services, { access, ...more });
   const connect = (...requests: string[]) => new RawHttp(t, Number(new URL(site.url).port), requests.join(''));
   const revoke = (user: string) => {

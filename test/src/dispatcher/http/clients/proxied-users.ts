@@ -77,7 +77,7 @@ async function startSite(t: TestContext, settings: object) {
 export async function assertUsersStayApart(t: TestContext, count: number): Promise<void> {
   const key = new SigningKey();
   const roles = { feed: { provide: 'all' }, ...Object.fromEntries(USERS.map((user) => [user, roleOf(user)])) };
-  const access = { roles, anonymous: 'anonymous', jwt: trusting(t, key) };
+  const access = { roles, anonymous: 'anonymous', jwt: { ...trusting(t, key), roles: Object.keys(roles) } };
   const settings = (...names: string[]) => ({
     access: { ...access, tokens: names.map((name) => namedToken(name)) },
     limits: { sessionsPerSecond: count, requestsPerSecond: count },

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { Daemon } from '@trunkline/dispatcher';
+import { temporaryFolder } from '../../support/cli-daemon.js';
+import { trunklineInProcess } from '../../support/in-process-command.js';
+import { InProcessDaemon } from '../../support/in-process-daemon.js';
+import { namedToken, SigningKey, trusting } from './secured-daemon.js';
+
+const secret = 's'.repeat(32);
+const services = [{ code: 1 }];
+const roles = { user: { subscribe: [1] }, backend: { provide: [1] }, admin: { admin: ['queues'] } };
+const withJwt = (jwt: object) => ({ access: { roles, jwt } });
+const provider = { issuer: 'https://id.invalid', audience: 'trunkline', roles: ['user'] };
+
+async function check(t: TestContext, settings: object) {
+  const file = join(temporaryFolder(t), 'trunkline.json');
+  writeFileSync(file, JSON.stringify({ listen: ['tcp://127.0.0.1:0'], services, ...settings }));
+  const command = trunklineInProcess(t, ['check', file]);
+  return { file, exit: await command.exited, text: command.out + command.err };
+}
+
+/** A setting that opens access, and the line that its error names. */
+const mistakes: [string, (t: TestContext) => object, RegExp][] = [
+  ['no role for a JWT', () => withJwt({ secret }), /"roles": \["user", "backend"\], or set "defaultRole"/],
+  ['a claim without a list', () => withJwt({ secret, role: 'scope', defaultRole: 'user' }), /"roles": \["backend"\]/],
+  ['requireExpiry', () => withJwt({ secret, roles: [], requireExpiry: false }), /"maxLifetime": "none"/],
+  [
+    'jwksUrl without an issuer',
+    () => withJwt({ ...provider, issuer: undefined, jwksUrl: 'https://id.invalid/keys' }),
+    /add "issuer": /,
+  ],
+  ['discovery without an audience', () => withJwt({ ...provider, audience: undefined }), /add "audience": /],
+  [
+    'a key file without an audience',
+    (t) => withJwt({ ...provider, ...trusting(t, new SigningKey()), audience: undefined }),
+    /"audience": false/,
+  ],
+  ['keys without TLS', () => withJwt({ ...provider, jwksUrl: 'http://id.invalid/keys' }), /"privateNetwork": true/],
+  ['discovery without TLS', () => withJwt({ ...provider, issuer: 'http://id.invalid' }), /"privateNetwork": true/],
+];
+
+for (const [what, settingsFor, line] of mistakes) {
+  test(`${what} is an error in check, at the start and in a reload`, async (t) => {
+    const settings = settingsFor(t);
+    const { file, exit, text } = await check(t, settings);
+    assert.equal(exit, 2);
+    assert.match(text, line);
+    await assert.rejects(Daemon.start({ file }), line);
+    const local = await InProcessDaemon.start(t, services);
+    local.write({ listen: ['tcp://127.0.0.1:0'], services, ...settings });
+    await assert.rejects(local.daemon.reloadOrThrow(), line);
+  });
+}
+
+test('the declared forms pass without a warning', async (t) => {
+  const tokens = [namedToken('backend'), namedToken('admin')];
+  for (const jwt of [
+    { secret, defaultRole: 'user' },
+    { ...provider, audience: false, maxLifetime: 'none' },
+    { ...provider, issuer: 'http://id.invalid', privateNetwork: true },
+    { ...provider, jwksUrl: 'http://[::1]/keys' },
+  ]) {
+    const { exit, text } = await check(t, { access: { roles, tokens, jwt } });
+    assert.equal(exit, 0, text);
+    assert.doesNotMatch(text, /warning/);
+  }
+});
+
+test('a role that only a claim could grant causes a warning until the list is written', async (t) => {
+  const { exit, text } = await check(t, withJwt({ secret, defaultRole: 'user' }));
+  assert.equal(exit, 0);
+  assert.match(text, /no client has the role "backend".*"roles": \["backend"\]/);
+  assert.doesNotMatch((await check(t, withJwt({ secret, defaultRole: 'user', roles: [] }))).text, /warning/);
+});
