@@ -11,8 +11,8 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('take' as const), count: fc.constant(1) }),
 );
 
-test('Fifo behaves like an array for any sequence of operations', () => {
-  fc.assert(
+test('Fifo behaves like an array for any sequence of operations', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const queue = new Fifo<number>();
       let model: number[] = [];

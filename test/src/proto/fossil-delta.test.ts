@@ -20,9 +20,9 @@ const edited = fc
     return [base, Uint8Array.from(target)] as const;
   });
 
-test('a delta is shorter than its target, and both this and the reference implementation rebuild the target', () => {
+test('a delta is shorter than its target, and both this and the reference implementation rebuild the target', async () => {
   let count = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(edited, ([base, target]) => {
       assert.deepEqual(apply(base, reference.createDelta(base, target)), target);
       const delta = createDelta(base, target);
@@ -37,8 +37,8 @@ test('a delta is shorter than its target, and both this and the reference implem
   assert.ok(count > 300, `${count} deltas`);
 });
 
-test('a damaged or truncated delta gives no result other than the target', () => {
-  fc.assert(
+test('a damaged or truncated delta gives no result other than the target', async () => {
+  await fc.assert(
     fc.property(edited, fc.nat(), fc.nat(255), ([base, target], place, byte) => {
       const delta = reference.createDelta(base, target);
       assert.equal(apply(base, delta.subarray(0, place % delta.length)), undefined);

@@ -51,7 +51,7 @@ test('writes a header with the specified byte layout', () => {
   assert.equal(toHex(bytes.subarray(0, 32)), `2000000001140800${'00'.repeat(24)}`);
 });
 
-test('round-trips any header at any offset', () => {
+test('round-trips any header at any offset', async () => {
   const u32 = fc.oneof(fc.nat(0xffffffff), fc.constantFrom(0, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1));
   const header = fc.record({
     type: fc.constantFrom(...Object.values(Type), 128, 255),
@@ -62,7 +62,7 @@ test('round-trips any header at any offset', () => {
     sequence: fc.oneof(fc.maxSafeNat(), fc.constantFrom(0, 2 ** 32 - 1, 2 ** 32, MAX_SEQUENCE)),
     metaLength: fc.nat(65535),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(header, fc.nat(9), fc.nat(100), (value, at, body) => {
       const length = HEADER_BYTES + value.metaLength + body;
       const bytes = new Uint8Array(at + length + 5).fill(0x5a);

@@ -11,8 +11,8 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('clear' as const), id, value: fc.constant('') }),
 );
 
-test('IdMap behaves like a Map for any sequence of operations', () => {
-  fc.assert(
+test('IdMap behaves like a Map for any sequence of operations', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const map = new Map<number, { value: string }>();
       const ids = new IdMap<{ value: string }>();

@@ -39,7 +39,7 @@ test('finds a large integer at any offset and nesting depth', () => {
   assert.equal(value, 9007199254740993n);
 });
 
-test('round-trips any JSON value, including bigints', () => {
+test('round-trips any JSON value, including bigints', async () => {
   const { tree } = fc.letrec((tie) => ({
     tree: fc.oneof(
       { depthSize: 'small' },
@@ -52,7 +52,7 @@ test('round-trips any JSON value, including bigints', () => {
       fc.dictionary(fc.oneof(fc.string(), fc.constantFrom('__proto__', 'integer 0: 1')), tie('tree')),
     ),
   }));
-  fc.assert(fc.property(tree, (value) => assert.deepEqual(read(writeJson([value])!), plain([value]))));
+  await fc.assert(fc.property(tree, (value) => assert.deepEqual(read(writeJson([value])!), plain([value]))));
 });
 
 /** Normalizes a value as a JSON round trip would: -0 becomes 0, and every object gets a prototype. */

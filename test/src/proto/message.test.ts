@@ -86,9 +86,9 @@ test('throws a coded error for a body or metadata that cannot be encoded or deco
   assert.throws(() => decodeJson(Uint8Array.of(0x7b)), code('BODY_INVALID'));
 });
 
-test('round-trips any string and any JSON value, short or long', () => {
+test('round-trips any string and any JSON value, short or long', async () => {
   const encoder = new MessageEncoder();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary', maxLength: 300 }), fc.nat(40), (text, repeat) => {
       const long = text.repeat(repeat);
       const bytes = new Uint8Array(encoder.encode(long) + 3);
@@ -97,7 +97,7 @@ test('round-trips any string and any JSON value, short or long', () => {
     }),
     { numRuns: 60 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       // An integer without an exponent that is beyond ±(2^53-1) is a bigint.
       const exact = (_name: string, member: unknown) =>
@@ -110,7 +110,7 @@ test('round-trips any string and any JSON value, short or long', () => {
   assert.equal(read('é'.repeat(50000)).text(), 'é'.repeat(50000));
 });
 
-test('MetaWriter produces the same bytes as encodeMeta', () => {
+test('MetaWriter produces the same bytes as encodeMeta', async () => {
   const writer = new MetaWriter();
   const text = fc.oneof(fc.string({ maxLength: 60 }), fc.string({ unit: 'binary', maxLength: 5 }));
   const number = fc.oneof(
@@ -130,7 +130,7 @@ test('MetaWriter produces the same bytes as encodeMeta', () => {
   const attrs = fc.dictionary(text, value as fc.Arbitrary<never>, { maxKeys: 60 });
   const metas = fc.record({ tag: text, key: text, contentType: text, attrs }, { requiredKeys: [] });
   let quick = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(metas, (meta) => {
       const length = writer.write(meta as Partial<Meta>);
       if (length < 0) return;

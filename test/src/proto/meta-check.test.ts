@@ -31,8 +31,8 @@ const meta = fc.record(
   { requiredKeys: [] },
 );
 
-test('isReadableMeta agrees with decodeMeta, including for corrupted and truncated metadata', () => {
-  fc.assert(
+test('isReadableMeta agrees with decodeMeta, including for corrupted and truncated metadata', async () => {
+  await fc.assert(
     fc.property(meta, fc.nat(), fc.integer({ min: 0, max: 255 }), fc.nat(), (given, place, byte, cut) => {
       const bytes = encodeMeta(given);
       assert.equal(isReadableMeta(bytes, 0, bytes.length), true);

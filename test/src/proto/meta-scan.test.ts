@@ -20,8 +20,8 @@ function agree(bytes: Uint8Array): boolean {
   return true;
 }
 
-test('MetaScan finds the same tag and key as decodeMeta', () => {
-  fc.assert(
+test('MetaScan finds the same tag and key as decodeMeta', async () => {
+  await fc.assert(
     fc.property(
       fc.record({ tag: text, key: text, attrs, contentType: text }, { requiredKeys: [] }),
       (meta) => void agree(encodeMeta(meta)),

@@ -62,7 +62,7 @@ test('round-trips doubles and 64-bit integers exactly', () => {
   for (const value of [2n ** 64n, -(2n ** 63n) - 1n]) assert.throws(() => encodeMeta({ attrs: { value } }), isInvalid);
 });
 
-test('round-trips any metadata', () => {
+test('round-trips any metadata', async () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 });
   const value: fc.Arbitrary<AttributeValue> = fc.oneof(
     text,
@@ -73,7 +73,7 @@ test('round-trips any metadata', () => {
     fc.uint8Array({ maxLength: 20 }),
   );
   const meta = fc.record({ tag: text, key: text, contentType: text, attrs: fc.dictionary(text, value) });
-  fc.assert(
+  await fc.assert(
     fc.property(meta, (given) => {
       const read = trip(given);
       assert.deepEqual([read.tag, read.key, read.contentType], [given.tag, given.key, given.contentType]);

@@ -207,8 +207,8 @@ function shuffled(value: unknown): unknown {
   return Object.assign(Object.fromEntries(turned), { absent: undefined });
 }
 
-test('encodes equal params to equal bytes and different params to different bytes', () => {
-  fc.assert(
+test('encodes equal params to equal bytes and different params to different bytes', async () => {
+  await fc.assert(
     fc.property(anyParams, anyParams, (a, b) => {
       assert.deepEqual(encodeParams(shuffled(a)), encodeParams(a));
       assert.equal(paramsKey(encodeParams(a)) === paramsKey(encodeParams(b)), isSame(a, b));
@@ -253,8 +253,8 @@ test('encodes equal params to equal bytes and different params to different byte
   assert.equal(new Set(apart.map((value) => paramsKey(encodeParams(value)))).size, apart.length);
 });
 
-test('re-encodes decoded params to the same bytes', () => {
-  fc.assert(
+test('re-encodes decoded params to the same bytes', async () => {
+  await fc.assert(
     fc.property(anyParams, (value) => {
       const bytes = encodeParams(value);
       assert.deepEqual(encodeParams(decodeParams(bytes)), bytes);
@@ -262,13 +262,13 @@ test('re-encodes decoded params to the same bytes', () => {
   );
 });
 
-test('accepts and rejects the same input as JSON.parse', () => {
+test('accepts and rejects the same input as JSON.parse', async () => {
   const small = fc.jsonValue({ maxDepth: 4 }).map((value) => JSON.stringify(value, null, 1));
   const change = fc.record({
     at: fc.nat(60),
     text: fc.constantFrom('', '"', '\\', ',', '}', ']', '-', '0', 'e', '\n', '\t', '1'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(small, fc.array(change, { maxLength: 2 }), (json, changes) => {
       let changed = json;
       for (const { at, text } of changes) changed = changed.slice(0, at) + text + changed.slice(at + 1);
@@ -292,8 +292,8 @@ test('accepts and rejects the same input as JSON.parse', () => {
 });
 const toNumber = (_name: string, value: unknown) => (typeof value === 'bigint' ? Number(value) : value);
 
-test('converts params to a binary string and back', () => {
-  fc.assert(
+test('converts params to a binary string and back', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       assert.deepEqual(keyBytes(paramsKey(bytes)), bytes);
       assert.equal(keyOf(bytes, 0, bytes.length), paramsKey(bytes));

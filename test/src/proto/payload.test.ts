@@ -124,8 +124,8 @@ function outcome(read: () => object): unknown {
 }
 
 for (const [name, { codec, values }] of Object.entries(kinds)) {
-  test(`${name}: encodes and decodes like the generated codec`, () => {
-    fc.assert(
+  test(`${name}: encodes and decodes like the generated codec`, async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         const encoded = codec.encode(value);
         assert.deepEqual([...encoded], [...trunkline[name]!.encode(value).finish()]);
@@ -135,7 +135,7 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
     );
   });
 
-  test(`${name}: decodes arbitrary bytes like the generated codec`, () => {
+  test(`${name}: decodes arbitrary bytes like the generated codec`, async () => {
     // Bias the input towards bytes that look like field tags.
     const piece = fc.oneof(
       fc.constantFrom(
@@ -160,7 +160,7 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
       fc.nat({ max: 255 }),
     );
     const garbage = fc.array(piece, { maxLength: 24 }).map((list) => Uint8Array.from(list));
-    fc.assert(
+    await fc.assert(
       fc.property(garbage, (encoded) => {
         const message = singleMessage({ type: Type.REQUEST }, encoded);
         const read = outcome(() => payload.readPayload(codec, message, 0));
@@ -174,8 +174,8 @@ for (const [name, { codec, values }] of Object.entries(kinds)) {
   });
 }
 
-test('writeUpstream encodes a binary string like the equivalent bytes', () => {
-  fc.assert(
+test('writeUpstream encodes a binary string like the equivalent bytes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), (params) => {
       const encoded = payload.upstream.encode({ params });
       assert.deepEqual(writtenBytes(payload.writeUpstream(paramsKey(params))), [...encoded]);
@@ -189,12 +189,12 @@ function writtenBytes({ bytes, length }: payload.Written): number[] {
   return [...bytes.subarray(0, length)];
 }
 
-test('writeRequest matches request.encode for byte and string params, and keyedRequest decodes the result', () => {
+test('writeRequest matches request.encode for byte and string params, and keyedRequest decodes the result', async () => {
   const start = { from: payload.StartFrom.AFTER, sequence: 7, epoch: Uint8Array.of(1, 2, 3), count: 300 };
   const more = { filter: 'key == "ä"', returnHandler: 'latest', group: 'g', rate: 3, overflow: 'block' };
   const none = { filter: '', returnHandler: '', group: '', rate: 0, overflow: '' };
   const ascii = fc.string({ unit: 'binary-ascii', maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(ascii, fc.boolean(), fc.integer({ min: 1, max: 2 ** 32 - 1 }), (text, plainly, request) => {
       const asked = plainly ? none : more;
       const params = new TextEncoder().encode(text);
@@ -209,8 +209,8 @@ test('writeRequest matches request.encode for byte and string params, and keyedR
   );
 });
 
-test('keyedRequest decodes arbitrary params as a binary string', () => {
-  fc.assert(
+test('keyedRequest decodes arbitrary params as a binary string', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (params) => {
       const message = singleMessage({ type: Type.REQUEST }, payload.request.encode({ request: 1, params }));
       assert.equal(payload.readPayload(payload.keyedRequest, message, 0).key, paramsKey(params));
@@ -218,7 +218,7 @@ test('keyedRequest decodes arbitrary params as a binary string', () => {
   );
 });
 
-test('writeAccepted matches accepted.encode, and keyedAccepted decodes the result', () => {
+test('writeAccepted matches accepted.encode, and keyedAccepted decodes the result', async () => {
   const values = fc.record({
     request: fc.nat({ max: 2 ** 32 - 1 }),
     epoch: fc.uint8Array({ maxLength: 200 }),
@@ -228,7 +228,7 @@ test('writeAccepted matches accepted.encode, and keyedAccepted decodes the resul
     late: fc.boolean(),
     count: fc.maxSafeNat(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => {
       const written = payload.accepted.encode(value);
       assert.deepEqual(writtenBytes(payload.writeAccepted(value)), [...written]);

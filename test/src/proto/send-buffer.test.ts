@@ -35,7 +35,7 @@ function openSender(link: Link): SendingEnd {
   return sender;
 }
 
-test('a session never overwrites a batch that its link still refers to', () => {
+test('a session never overwrites a batch that its link still refers to', async () => {
   const step = fc.oneof(fc.constantFrom('flush', 'drain'), fc.nat(200), fc.nat(300_000));
   const intact = fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const link = new SlowLink();
@@ -53,7 +53,7 @@ test('a session never overwrites a batch that its link still refers to', () => {
     }
     assert.ok(Buffer.concat(link.written).equals(Buffer.concat(expected)));
   });
-  fc.assert(intact, { numRuns: 200 });
+  await fc.assert(intact, { numRuns: 200 });
 });
 
 test('a session reuses its send buffer while its link keeps up', () => {
@@ -67,7 +67,7 @@ test('a session reuses its send buffer while its link keeps up', () => {
   assert.equal(link.buffers.size, 1);
 });
 
-test('writeResponseHeader writes the same bytes as writeHeader', () => {
+test('writeResponseHeader writes the same bytes as writeHeader', async () => {
   const [byte, word] = [fc.nat(0xff), fc.nat(0xffffffff)];
   const header = fc.record({
     type: byte,
@@ -83,5 +83,5 @@ test('writeResponseHeader writes the same bytes as writeHeader', () => {
     writeResponseHeader(new DataView(words.buffer), 3, length, fields);
     assert.deepEqual(words, bytes);
   });
-  fc.assert(same);
+  await fc.assert(same);
 });

@@ -44,9 +44,9 @@ function anyOf(message: string): fc.Arbitrary<object> {
 }
 
 for (const message of Object.keys(fields)) {
-  test(`the browser codec encodes and decodes ${message} like the generated codec`, () => {
+  test(`the browser codec encodes and decodes ${message} like the generated codec`, async () => {
     const [one, other] = [kinds(generated)[message]!, kinds(small)[message]!];
-    fc.assert(
+    await fc.assert(
       fc.property(anyOf(message), (value) => {
         const bytes = other.encode(value).finish();
         const hex = (encoded: { finish(): Uint8Array }) => Buffer.from(encoded.finish()).toString('hex');

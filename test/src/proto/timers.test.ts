@@ -270,8 +270,8 @@ const origin = fc.constantFrom(0, 0.3, 1e6 + 0.7, -2000.5);
 // inconsistent.
 const gone = fc.constantFrom(0, 2 ** 30 - 50, 2 ** 31 - 7.5, 2 ** 35 - 1000, 1.5 * 2 ** 50);
 
-test('matches a naive model for starts, stops, clock jumps and re-entrant calls', () => {
-  fc.assert(
+test('matches a naive model for starts, stops, clock jumps and re-entrant calls', async () => {
+  await fc.assert(
     fc.property(origin, gone, fc.array(step, { minLength: 1, maxLength: 60 }), (begin, jump, steps) => {
       const clock = new ManualClock(begin);
       const alarm = new ManualAlarm();

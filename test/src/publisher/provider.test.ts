@@ -102,7 +102,7 @@ test('routes each code to the narrowest range that contains it', async () => {
   const range = fc
     .tuple(fc.integer({ min: 1, max: 30 }), fc.nat(10))
     .map(([from, size]) => ({ from, to: from + size }));
-  for (const { from, to } of fc.sample(range, { numRuns: 60 })) {
+  for (const { from, to } of await fc.sample(range, { numRuns: 60 })) {
     try {
       provider.provide({ from, to }, ({ code: service }) => void served.set(service, `${from}-${to}`));
       taken.push({ from, to });

@@ -254,7 +254,7 @@ test('no cursor or link changes the origin or the shape of a request', async () 
   const text = fc
     .array(fc.oneof(fc.constantFrom(...pieces), fc.string()), { maxLength: 4 })
     .map((parts) => parts.join(''));
-  const property = fc.asyncProperty(text, async (value) => {
+  const property = fc.property(text, async (value) => {
     const list = { ...LIST, each: '/items/*', maxPages: 2 };
     const byCursor = {
       ...list,

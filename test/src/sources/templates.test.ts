@@ -35,7 +35,10 @@ const text = fc.oneof(
 const value = fc.oneof({ arbitrary: text, weight: 6 }, fc.double(), fc.bigInt(), fc.jsonValue());
 
 /** Checks a property for the params that a template accepts, and that the template accepts and refuses a fair share. */
-function forAllParams<T>(fill: (params: object) => T, check: (filled: T, a: unknown, b: unknown) => void): void {
+async function forAllParams<T>(
+  fill: (params: object) => T,
+  check: (filled: T, a: unknown, b: unknown) => void,
+): Promise<void> {
   const counts = { accepted: 0, refused: 0 };
   const property = fc.property(value, value, (a, b) => {
     let filled: T;
@@ -49,12 +52,12 @@ function forAllParams<T>(fill: (params: object) => T, check: (filled: T, a: unkn
     counts.accepted++;
     check(filled, a, b);
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
   assert.ok(counts.accepted > 1000 && counts.refused > 30, JSON.stringify(counts));
 }
 
-test('no param changes the origin, the path segments or the query names of a URL', () => {
-  forAllParams(
+test('no param changes the origin, the path segments or the query names of a URL', async () => {
+  await forAllParams(
     (params) => new URL(`https://api.example:8443${fillPath('/{a}/items/.{b}?x={a}&y=/{b}', params)}`),
     (url, a, b) => {
       assert.deepEqual([url.origin, url.username, url.hash], ['https://api.example:8443', '', '']);
@@ -72,14 +75,14 @@ test('no param changes the origin, the path segments or the query names of a URL
   );
 });
 
-test('no param changes the shape of a JSON message, and no value is read as a template', () => {
+test('no param changes the shape of a JSON message, and no value is read as a template', async () => {
   const template = {
     op: 'sub',
     args: [{ a: '{a}', both: '{a}:{b}', literal: '{{a}}' }],
     all: '{$topics}',
     id: '{$id}',
   };
-  forAllParams(
+  await forAllParams(
     (params) => writeJson(fillJson(template, params, { $topics: [fillText('{b}@x', params)], $id: 7 })),
     (json, a, b) => {
       assert.notEqual(typeof a, 'object');
@@ -89,8 +92,8 @@ test('no param changes the shape of a JSON message, and no value is read as a te
   );
 });
 
-test('no param becomes an option or a further argument of a command, or leaves its directory', () => {
-  forAllParams(
+test('no param becomes an option or a further argument of a command, or leaves its directory', async () => {
+  await forAllParams(
     (params) => fillArguments(['-F', '{a}', 'logs/{b}'], params),
     (args) => {
       assert.equal(args.length, 3);

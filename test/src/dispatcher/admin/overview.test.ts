@@ -163,7 +163,7 @@ test('overview, lists, status and metrics agree after any sequence of events', a
     ['answer', 2, 0],
     ['quit', 2, 0],
   ];
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 30 }), check), {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 30 }), check), {
     numRuns: 60,
     examples: [[staleAndWaiting]],
   });

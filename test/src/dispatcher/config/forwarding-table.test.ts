@@ -29,8 +29,8 @@ function naiveFind(services: readonly ServiceDefinition[], code: number): Servic
 const aCode = fc.oneof(fc.integer({ min: 1, max: 60 }), fc.integer({ min: 0xffff_ffff - 20, max: 0xffff_ffff }));
 const aRange = fc.tuple(aCode, aCode).map(([a, b]) => range(Math.min(a, b), Math.max(a, b)));
 
-test('property: table lookups agree with a linear search of all ranges', () => {
-  fc.assert(
+test('property: table lookups agree with a linear search of all ranges', async () => {
+  await fc.assert(
     fc.property(fc.array(aRange, { maxLength: 12 }), fc.array(aCode, { maxLength: 20 }), (services, codes) => {
       const table = new ForwardingTable(services);
       const borders = services.flatMap(({ from, to }) => [from - 1, from, to, to + 1]);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { TextMap } from '../../../../dispatcher/dist/core/text-map.js';
 import fc from '../../support/fast-check.js';
 
-test('TextMap behaves like a Map for keys of any length', () => {
+test('TextMap behaves like a Map for keys of any length', async () => {
   // Keys near one and two segments in length that differ only in the first, middle or last character.
   const lengths = [0, 1, 15_999, 16_000, 16_001, 32_000, 32_001, 65_536];
   const texts = lengths.flatMap((length) => [
@@ -15,7 +15,7 @@ test('TextMap behaves like a Map for keys of any length', () => {
     ]),
   ]);
   const step = fc.tuple(fc.constantFrom('set', 'delete'), fc.nat(texts.length - 1));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const map = new TextMap<{ text: string }>();
       const model = new Map<string, { text: string }>();

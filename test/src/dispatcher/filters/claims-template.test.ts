@@ -7,7 +7,7 @@ import fc from '../../support/fast-check.js';
 const bound = (text: string, claims: unknown) => new FilterCompiler().acquire(new ClaimsTemplate(text).bind(claims));
 const message = (key: string, body?: unknown) => ({ tag: '', key, attrs: {}, body });
 
-test('a claim stays a value, whatever characters it contains', () => {
+test('a claim stays a value, whatever characters it contains', async () => {
   const pieces = fc.constantFrom(
     '"',
     "'",
@@ -31,7 +31,7 @@ test('a claim stays a value, whatever characters it contains', () => {
     assert.ok(!filter.matches(message(`${sub}x`, { x: other })) && !filter.matches(message(sub, { x: [other] })));
     assert.deepEqual(filter.index, { field: 'key', value: sub });
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('a missing claim behaves like a missing field', () => {

@@ -108,9 +108,9 @@ function acquireSome(compiler: FilterCompiler, random: () => number, count: numb
   return filters;
 }
 
-test('property: the index agrees with evaluating each filter individually, also after removals', () => {
+test('property: the index agrees with evaluating each filter individually, also after removals', async () => {
   let hits = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const random = seededRandom(seed);
       const compiler = new FilterCompiler();

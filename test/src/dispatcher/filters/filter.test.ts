@@ -566,8 +566,8 @@ test('extracts an indexable equality from a conjunction', () => {
   }
 });
 
-test('fuzz: a filter either compiles or is rejected with a position, and evaluation never throws', () => {
-  fc.assert(
+test('fuzz: a filter either compiles or is rejected with a position, and evaluation never throws', async () => {
+  await fc.assert(
     fc.property(fc.integer(), (seed) => fuzzFilter(seededRandom(seed), 20)),
     { numRuns: 300 },
   );

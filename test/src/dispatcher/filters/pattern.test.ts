@@ -127,11 +127,11 @@ const patterns = fc.letrec<{ either: string; sequence: string; repeat: string; a
   ),
 })).either;
 
-test('property: patterns match like JavaScript regular expressions', () => {
+test('property: patterns match like JavaScript regular expressions', async () => {
   let found = 0;
   let missed = 0;
   const texts = fc.string({ unit: fc.constantFrom('a', 'b', 'c', '1', ' ', '\n', '😀', 'é'), maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, fc.array(texts, { minLength: 3, maxLength: 8 }), (pattern, samples) => {
       const expression = new RegExp(pattern, 'u');
       for (const sample of samples) {

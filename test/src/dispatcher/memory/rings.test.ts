@@ -313,9 +313,9 @@ for (const [parts, expected] of [
   });
 }
 
-test('the heap knows the largest ring and the total after any changes', () => {
+test('the heap knows the largest ring and the total after any changes', async () => {
   const changes = fc.array(fc.tuple(fc.nat(20), fc.nat(8)), { minLength: 100 });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, (list) => {
       const heap = new RingHeap();
       const rings = Array.from({ length: 21 }, (): Ring => ({ oldBytes: 0, heapIndex: 0, discardOldest() {} }));

@@ -43,7 +43,7 @@ test('a single field that skips the full check would pass it unchanged', () => {
     assert.ok(accepted.includes(text), text);
 });
 
-test('fields in any order, repeated, missing or unknown, skip the full check only if they would pass it unchanged', () => {
+test('fields in any order, repeated, missing or unknown, skip the full check only if they would pass it unchanged', async () => {
   const required = fc.subarray(NAMES, { maxLength: 1 });
   const more = fc.constantFrom({}, { additionalProperties: false }, { minProperties: 2 }, { not: { required: ['a'] } });
   let accepted = 0;
@@ -58,14 +58,14 @@ test('fields in any order, repeated, missing or unknown, skip the full check onl
         accepted++;
     },
   );
-  fc.assert(property, { numRuns: 20_000 });
+  await fc.assert(property, { numRuns: 20_000 });
   assert.ok(accepted > 10, String(accepted));
 });
 
-test('a decimal number that skips the full check is canonical', () => {
+test('a decimal number that skips the full check is canonical', async () => {
   const decimal = fc.tuple(fc.integer({ min: -2e9, max: 2e9 }), fc.stringMatching(/^\d{1,7}$/));
   const source = { type: 'object', properties: { a: { type: 'number' } } };
-  fc.assert(
+  await fc.assert(
     fc.property(decimal, ([whole, fraction]) => void compare(source, `{"a":${whole}.${fraction}}`)),
     { numRuns: 2000 },
   );

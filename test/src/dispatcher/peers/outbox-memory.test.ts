@@ -61,8 +61,8 @@ test('entries with overflow "latest" or with different overflow policies do not 
   assert.deepEqual(entries.map(contentOf), before);
 });
 
-test("a member's entry list stays consistent when entries are discarded in any order", () => {
-  fc.assert(
+test("a member's entry list stays consistent when entries are discarded in any order", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(20)), { maxLength: 60 }), (steps) => {
       const members = [memberOf('block'), memberOf('block'), memberOf('latest')];
       const alive = new Set<OutboxEntry>();
@@ -206,12 +206,12 @@ test('a stalled subscriber causes no further allocations, however many responses
   assert.ok(stalled.outbox.bytes <= 64 * KIB);
 });
 
-test('never overwrites a sent buffer, and every response is either sent or counted as dropped', () => {
+test('never overwrites a sent buffer, and every response is either sent or counted as dropped', async () => {
   const step = fc.oneof(
     fc.record({ deliver: fc.integer({ min: 1, max: 20 }), times: fc.integer({ min: 1, max: 100 }) }),
     fc.record({ credit: fc.integer({ min: 1, max: 3000 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 2, maxLength: 20 }), (steps) => {
       const stalled = new Stalled(2 * KIB);
       for (const next of steps) {

@@ -184,7 +184,7 @@ class Check {
 
 test('no message is lost or duplicated under random settlements, gets, purges and crashes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
       const check = new Check(await MemoryQueueEngine.start({ ackTimeout: 0, maxBytes: 0 }));
       check.begin();
       await check.run(steps);

@@ -26,8 +26,8 @@ function filled(chunkList: readonly { messages: number; bytes: number }[]): { si
 
 const sum = (chunks: readonly Chunk[]) => chunks.reduce((total, { bytes }) => total + bytes, 0);
 
-test('trims whole chunks and keeps the total size exact', () => {
-  fc.assert(
+test('trims whole chunks and keeps the total size exact', async () => {
+  await fc.assert(
     fc.property(fc.array(chunk, { maxLength: 30 }), fc.array(fc.nat(1500), { maxLength: 5 }), (chunkList, floors) => {
       const { sizes, chunks } = filled(chunkList);
       assert.equal(sizes.bytes, sum(chunks));

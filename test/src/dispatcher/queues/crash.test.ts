@@ -201,7 +201,7 @@ class Check {
 
 test('under random faults, confirmed messages are stored once and only unacknowledged messages are redelivered', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
       await new Check(await MemoryQueueEngine.start()).run(steps);
     }),
     { numRuns: 400 },

@@ -163,13 +163,13 @@ test('purged and removed messages no longer count as delayed', async () => {
   await world.settle();
 });
 
-test('DueIndex returns messages in order of due time after any additions and removals', () => {
+test('DueIndex returns messages in order of due time after any additions and removals', async () => {
   const operation = fc.oneof(
     fc.record({ add: fc.integer({ min: 1, max: 30 }), due: fc.integer({ min: 1, max: 100 }) }),
     fc.record({ remove: fc.integer({ min: 1, max: 30 }) }),
     fc.record({ now: fc.integer({ min: 0, max: 100 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 100 }), (operations) => {
       const model = new Map<number, number>();
       const dues = new DueIndex((sequence, due) => model.get(sequence) === due);

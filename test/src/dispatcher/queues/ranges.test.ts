@@ -21,8 +21,8 @@ function rangesOf(set: ReadonlySet<number>): { first: number; last: number }[] {
   return ranges;
 }
 
-test('Ranges behaves like a set of integers under any additions and removals', () => {
-  fc.assert(
+test('Ranges behaves like a set of integers under any additions and removals', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 40 }),
       range,

@@ -246,7 +246,7 @@ class Chain {
 }
 
 export function checkConservation(numRuns: number): Promise<void> {
-  const property = fc.asyncProperty(layouts, fc.array(steps, { minLength: 10, maxLength: 30 }), async (layout, all) => {
+  const property = fc.property(layouts, fc.array(steps, { minLength: 10, maxLength: 30 }), async (layout, all) => {
     const chain = await Chain.start(layout);
     for (const step of all) await chain.run(step);
     await chain.finish();

@@ -7,9 +7,9 @@ import fc from '../../support/fast-check.js';
 
 const MAX = 200;
 
-test('RunList stays sorted under any insertions, replacements and removals', () => {
+test('RunList stays sorted under any insertions, replacements and removals', async () => {
   const step = fc.record({ what: fc.constantFrom('insert', 'remove', 'walk'), at: fc.integer({ min: 1, max: MAX }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.integer({ min: 1, max: 6 }), (steps, maxBlock) => {
       const list = new RunList<Range>(maxBlock);
       let model: number[] = [];
@@ -52,9 +52,9 @@ test('RunList stays sorted under any insertions, replacements and removals', () 
 const numbersOf = (ranges: Iterable<Range>): number[] =>
   [...ranges].flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, index) => first + index));
 
-test('InFlight returns each message once when messages are acknowledged in any order', () => {
+test('InFlight returns each message once when messages are acknowledged in any order', async () => {
   const range = fc.tuple(fc.integer({ min: 1, max: MAX }), fc.integer({ min: 0, max: 30 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range, { maxLength: 60 }), fc.array(range, { maxLength: 60 }), (delivered, acked) => {
       const inFlight = new InFlight();
       const model = new Set<number>();

@@ -310,7 +310,7 @@ test('after any failures of links and providers, a table is current and has one 
   const entry = fc.constantFrom(A, B, C);
   const event = fc.constantFrom('serve', 'serve', 'passive', 'leave', 'hang', 'subscribe', 'silence', 'cut', 'repair');
   const steps = fc.array(fc.tuple(event, entry, fc.constantFrom(0, 5, 2100, 7000)), { minLength: 6, maxLength: 20 });
-  const property = fc.asyncProperty(steps, entry, async (steps, last) => {
+  const property = fc.property(steps, entry, async (steps, last) => {
     const keep = { keep: 'lastPerKey' };
     const { world, client, serve } = await start('relay', keep, keep);
     world.runtime.latency = 1;

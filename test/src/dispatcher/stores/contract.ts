@@ -462,7 +462,7 @@ export function agreesWithModel({ name, survives, place: makePlace }: Implementa
   );
 
   test(`${name}: agrees with an in-memory model for any sequence of commits`, async (context) => {
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+    const property = fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
       const place = makePlace(context);
       const model = new MemoryImage();
       const ends = new Map<number, number>();

@@ -20,7 +20,7 @@ const runs = fc.array(fc.array(message, { minLength: 1, maxLength: 30 }), { minL
 
 test('each lane receives exactly the responses that match its filter, in order and intact', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.subarray(filters.slice(), { minLength: 1 }), runs, async (chosen, sent) => {
+    fc.property(fc.subarray(filters.slice(), { minLength: 1 }), runs, async (chosen, sent) => {
       const world = await MemoryDispatcher.start([{ code: 1, providers: 'dynamic' }]);
       const provider = await world.provider(1);
       const [subscriber, other] = [await world.peer(), await world.peer()];

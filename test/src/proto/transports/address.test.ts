@@ -119,7 +119,7 @@ test('rejects wildcard hosts and ports when connecting', () => {
   }
 });
 
-test('any input either round-trips through formatAddress or throws ADDRESS_INVALID', () => {
+test('any input either round-trips through formatAddress or throws ADDRESS_INVALID', async () => {
   const pieces = fc.constantFrom(
     'tcp://',
     'ipc://',
@@ -142,7 +142,7 @@ test('any input either round-trips through formatAddress or throws ADDRESS_INVAL
     fc.array(pieces, { maxLength: 10 }).map((parts) => parts.join('')),
     fc.string(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       try {
         const address = parseAddress(text, { listen: true });

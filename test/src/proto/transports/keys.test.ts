@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { curveKeyBytes, curveKeyPair, parseKey, parseKeys, publicKeyOf, z85 } from '@trunkline/proto/internal/node';
 import fc from '../../support/fast-check.js';
 
-test('decodes any Z85 key and rejects other values', () => {
-  fc.assert(
+test('decodes any Z85 key and rejects other values', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (bytes) => {
       assert.deepEqual(curveKeyBytes(z85(bytes)), new Uint8Array(bytes));
     }),

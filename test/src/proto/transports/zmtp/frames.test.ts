@@ -99,8 +99,8 @@ function feed(reader: FrameReader, owner: Owner, chunk: Buffer): void {
   }
 }
 
-test('decodes frames split into arbitrary chunks, even if the owner halts at any frame', () => {
-  fc.assert(
+test('decodes frames split into arbitrary chunks, even if the owner halts at any frame', async () => {
+  await fc.assert(
     fc.property(pieces, cuts, fc.integer({ min: 1, max: 5 }), (sent, at, every) => {
       const owner = new Owner((count) => count % every === 0);
       const reader = new FrameReader(owner, MAX);
@@ -114,8 +114,8 @@ test('decodes frames split into arbitrary chunks, even if the owner halts at any
   );
 });
 
-test('decodes frames delivered byte by byte', () => {
-  fc.assert(
+test('decodes frames delivered byte by byte', async () => {
+  await fc.assert(
     fc.property(pieces, (sent) => {
       const owner = new Owner();
       const reader = new FrameReader(owner, MAX);
@@ -131,8 +131,8 @@ test('decodes frames delivered byte by byte', () => {
   );
 });
 
-test('decodes arbitrary bytes to frames or a single fault, and never throws', () => {
-  fc.assert(
+test('decodes arbitrary bytes to frames or a single fault, and never throws', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), cuts, (bytes, at) => {
       const owner = new Owner();
       const reader = new FrameReader(owner, MAX);

@@ -111,8 +111,8 @@ test('readCommand requires a complete, non-empty name', () => {
   assert.deepEqual(readCommand(Buffer.from([1, 65, 0, 255])), { name: 'A', data: Buffer.from([0, 255]) });
 });
 
-test('parsing arbitrary bytes as a command or READY never throws', () => {
-  fc.assert(
+test('parsing arbitrary bytes as a command or READY never throws', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), fc.boolean(), (bytes, asReady) => {
       const data = Buffer.from(bytes);
       const fault = readyFault(asReady ? read(command('READY', data)) : readCommand(data));

@@ -20,8 +20,8 @@ const reads = fc.array(fc.oneof(fc.integer({ min: 0, max: 1000 }), fc.constantFr
   maxLength: 40,
 });
 
-test('later reads never overwrite earlier ones', () => {
-  fc.assert(
+test('later reads never overwrite earlier ones', async () => {
+  await fc.assert(
     fc.property(reads, (parts) => {
       const readBuffer = open();
       const taken = parts.map((part, index) => {
@@ -125,8 +125,8 @@ const lengths = fc.array(fc.oneof(fc.nat(300), fc.nat(70_000), fc.nat(300_000), 
   maxLength: 30,
 });
 
-test('delivers messages intact for any sequence of read sizes', () => {
-  fc.assert(
+test('delivers messages intact for any sequence of read sizes', async () => {
+  await fc.assert(
     fc.property(lengths, fc.array(fc.oneof(fc.nat(1000), fc.constant(1000)), { minLength: 1 }), (sizes, parts) => {
       const owner = new Kept();
       const sent = sizes.map((size, index) => Buffer.alloc(size, index + 1));
