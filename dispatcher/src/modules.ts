@@ -133,7 +133,7 @@ export class Modules {
   private createPeerTable(): PeerTable {
     const { maxFilters } = this.options.configuration.session;
     return new PeerTable(this.core, maxFilters, this.providers.currentHold, (peer, principal) =>
-      this.authenticator.principals.add(principal, new SessionAccess(peer)),
+      this.authenticator.principals.add(principal, new SessionAccess(peer, this.authenticator)),
     );
   }
 
@@ -179,6 +179,7 @@ export class Modules {
         this.departures?.refuseHello(hello, principal as Principal) ??
         userLimits.refuseHello(hello, link, principal as Principal),
       maxMessageOf: (principal, usual) => (principal as Principal).role.maxMessage(usual),
+      userOf: (principal) => this.authenticator.userOf(principal as Principal),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),
     });
   }

@@ -31,6 +31,7 @@ export {
 } from './sessions/session-types.js';
 export { BEHIND, BEHIND_LATE, BEHIND_ROUND, CAUGHT_UP, SKIPPED } from './sessions/transit.js';
 export { LONGEST_TURN, type Resumable, Turns } from './sessions/turns.js';
+export { createUserCheck, isRenamedUser, type UserCheck } from './sessions/user-check.js';
 export { majorOf, ownVersion, PRODUCT_VERSION, refuseOlderDispatcher, reportedVersion } from './sessions/versions.js';
 export { guardedLog, messageOf, reasonOf, textOf } from './thrown.js';
 export { MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';

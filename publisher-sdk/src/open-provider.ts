@@ -63,8 +63,10 @@ export async function openProvider<Options extends ProviderOpening>(
   if (onWaiting !== undefined) provider.on('waiting', onWaiting);
   try {
     for (const address of others) {
-      connections.push(open(address, options));
-      provider.offerAt(connections.at(-1)!);
+      const connection = open(address, options);
+      connection.checkUser = connections[0]!.checkUser;
+      connections.push(connection);
+      provider.offerAt(connection);
     }
     // If one node rejects the provider permanently, disconnect from the other nodes too.
     if (others.length > 0) provider.on('state', (state) => state === 'closed' && provider.close());

@@ -1,9 +1,12 @@
-import { isWellFormed, TrunklineError } from '@trunkline/proto/internal';
-import { MAX_JWT_NAME, type Principal } from './access.js';
+import { isWellFormed, TrunklineError, writeJson } from '@trunkline/proto/internal';
+import { type CredentialTools, isUnchecked, MAX_JWT_NAME, type Principal } from './access.js';
 
 /** Keeps the names of different kinds of credentials apart. The name of a JWT has no prefix. */
 const PREFIXES = { hash: 'token:', password: 'user:', key: 'key:', certificate: 'certificate:' } as const;
 const RESERVED = Object.values(PREFIXES);
+
+/** The claims that differ between two tokens with otherwise equal contents. */
+const PER_TOKEN_CLAIMS = ['exp', 'iat', 'nbf', 'jti'];
 
 const refusal = (problem: string): TrunklineError =>
   new TrunklineError('FORBIDDEN', `the service is per user, but ${problem}`);
@@ -18,6 +21,20 @@ export function userOf({ by, name }: Principal): string {
     throw refusal('the client has no name: log in with a JWT, or with an entry of "access.tokens" or "access.keys"');
   if (!isWellFormed(name)) throw refusal("the client's name is not valid Unicode");
   return by === 'signature' ? name : PREFIXES[by] + name;
+}
+
+/** Returns the user that a client is told, and that stays the same when its token is rotated (PROTOCOL.md §52). */
+export function reportedUser(principal: Principal, tools: CredentialTools | undefined): string {
+  const { by, name } = principal;
+  if (by === 'nothing') return isUnchecked(principal) ? '' : 'anonymous';
+  if (by === 'text') return 'shared';
+  if (by !== 'signature') return PREFIXES[by] + name.toWellFormed();
+  if (name !== '' && name.length < MAX_JWT_NAME && isWellFormed(name)) return `jwt:${name}`;
+  // Without a name, any lasting claim may be the one that tells two users apart.
+  const claims = Object.entries(principal.readClaims!() as object)
+    .filter(([claim]) => !PER_TOKEN_CLAIMS.includes(claim))
+    .sort(([a], [b]) => (a < b ? -1 : 1));
+  return `claims-${tools!.sha256(writeJson(claims)!).slice(0, 32)}`;
 }
 
 function checkJwtName(name: string): void {

@@ -1,5 +1,7 @@
+import { payload, Type } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import type { Revocation } from '../access/audit.js';
+import type { Authenticator } from '../access/authenticator.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import type { Peer } from '../peers/peer.js';
@@ -10,7 +12,10 @@ import { StreamMember } from '../streams/delivery/member.js';
 
 /** Applies changed permissions to an open session. */
 export class SessionAccess implements PrincipalHolder {
-  constructor(private readonly peer: Peer) {}
+  constructor(
+    private readonly peer: Peer,
+    private readonly authenticator: Authenticator,
+  ) {}
 
   accessRevoked(revocation: Revocation): void {
     this.peer.revoke(revocation);
@@ -22,6 +27,10 @@ export class SessionAccess implements PrincipalHolder {
   }
 
   userChanged(): void {
+    const { session, principal } = this.peer;
+    // The client would otherwise close at its next reconnect, long after the reload that has caused it.
+    if (session.state === 'open' && session.peerHas('identity'))
+      session.send({ type: Type.EXPIRY }, payload.expiry.encode({ user: this.authenticator.userOf(principal) }));
     const message = 'the service is per user, and a reload has changed the name of the client: subscribe again';
     for (const member of subscriptionsOf(this.peer)) {
       if (isPerUser(member)) forbid(member, message);

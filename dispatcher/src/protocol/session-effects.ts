@@ -1,3 +1,4 @@
+import { isRenamedUser } from '@trunkline/proto/internal';
 import type { Access, Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
 import { counted } from '../core/words.js';
@@ -34,6 +35,8 @@ const TEXTS = {
     `${ending(count, noun)} with FORBIDDEN, unless "restrict" allows the request with the defaults of the current params schema`,
   renamed: (count: number, noun: string) =>
     `${ending(count, noun)} with FORBIDDEN, because the client gets another name`,
+  closed: (count: number, noun: string) =>
+    `${ending(count, noun)} with UNAUTHENTICATED, because the client becomes another user and closes`,
   unprovided: (count: number) =>
     `${counted(count, 'stream loses its', 'streams lose their')} provider, whose access is revoked`,
   resubscribed: (count: number) =>
@@ -83,17 +86,24 @@ class Losses {
   add(peer: Peer, access: Access): void {
     const { principal } = peer;
     const kept = access.recheck(principal);
-    if (kept !== undefined && kept.name !== principal.name) {
+    const next = kept ?? access.identifyAgain(principal);
+    const { authenticator } = this.connected;
+    const closes =
+      next !== undefined &&
+      next.name !== principal.name &&
+      peer.session.peerHas('identity') &&
+      isRenamedUser(authenticator.userOf(principal), authenticator.userOf(next));
+    if (!closes && kept !== undefined && kept.name !== principal.name) {
       for (const member of subscriptionsOf(peer))
         if (isPerUser(member)) this.atService(member.code, 'renamed', member.requestCount);
     }
-    if (kept?.role.equals(principal.role)) return;
-    const role = (kept ?? access.identifyAgain(principal))?.role;
-    const loss = role === undefined ? 'unauthenticated' : 'forbidden';
+    if (!closes && kept?.role.equals(principal.role)) return;
+    const role = closes ? undefined : next?.role;
+    const loss = closes ? 'closed' : role === undefined ? 'unauthenticated' : 'forbidden';
     const verdict = role && judgeRole(peer, principal.role, role, (member) => this.hasOlderParams(member));
     for (const { code, requestCount } of verdict?.forbidden ?? subscriptionsOf(peer))
       this.atService(code, loss, requestCount);
-    if (kept !== undefined && !verdict?.closes) return;
+    if (kept !== undefined && verdict?.closes === false) return;
     for (const { code, requestCount } of verdict?.undecided ?? []) this.atService(code, 'undecided', requestCount);
     for (const { code, requestCount } of verdict?.permitted ?? []) this.atService(code, 'resubscribed', requestCount);
     for (const { stream } of peer.provider?.upstreams ?? [])

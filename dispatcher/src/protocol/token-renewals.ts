@@ -42,19 +42,26 @@ export class TokenRenewals {
   private verified(peer: Peer, found: AuthResult): void {
     this.verifying.delete(peer);
     if (peer.session.state !== 'open') return;
-    if (found instanceof TrunklineError) this.sendExpiry(peer, found);
-    else if (peer.login!.renew(found)) this.sendExpiry(peer);
+    if (found instanceof TrunklineError) {
+      this.sendExpiry(peer, found);
+      return;
+    }
+    const user = this.authenticator.userOf(found);
+    const isOtherUser = peer.session.peerHas('identity') && user !== this.authenticator.userOf(peer.principal);
+    if (!isOtherUser && peer.login!.renew(found)) this.sendExpiry(peer);
     else {
       peer.core.audit.note(peer.subject, 'renew', found.name, 'FORBIDDEN');
-      this.sendExpiry(peer, new TrunklineError('FORBIDDEN', 'the new token belongs to a different user'));
+      const advice = user.startsWith('claims-') ? ', or "access.jwt.user" must name the claim that has the user' : '';
+      const refusal = new TrunklineError('FORBIDDEN', `the new token belongs to a different user${advice}`);
+      this.sendExpiry(peer, refusal, isOtherUser ? user : '');
     }
   }
 
-  private sendExpiry({ session, principal: { expires } }: Peer, refusal?: TrunklineError): void {
+  private sendExpiry({ session, principal: { expires } }: Peer, refusal?: TrunklineError, user = ''): void {
     // A renewal that reduces the client's permissions may have closed the session.
     if (session.state !== 'open') return;
     const remainingMs = expires === undefined ? 0 : Math.min(MAX_U32, Math.max(1, Math.floor(expires - this.date())));
-    const fields = { remainingMs, code: refusal?.code ?? '', message: refusal?.message ?? '' };
+    const fields = { remainingMs, code: refusal?.code ?? '', message: refusal?.message ?? '', user };
     session.send({ type: Type.EXPIRY }, payload.expiry.encode(fields));
   }
 }

@@ -13,10 +13,11 @@ import { Waiters } from '../waiters.js';
 import { OFFSET, readU32, readU53, Type } from '../wire/header.js';
 import { LeaveCause, NO_SERVICE } from '../wire/header-values.js';
 import * as payload from '../wire/payload.js';
-import type { ShownCredentials } from './greeting.js';
+import { relaysStreams, type ShownCredentials } from './greeting.js';
 import { Session } from './session.js';
 import type { SessionContext, SessionEvents, WaitingEvent } from './session-types.js';
 import { callTokenFunction, TOKEN_TIMEOUT, type TokenFunction, TokenRenewal } from './token-renewal.js';
+import { createUserCheck, type UserCheck } from './user-check.js';
 import { ownVersion, refuseOlderDispatcher } from './versions.js';
 
 /**
@@ -133,6 +134,10 @@ export class Connection implements TimerOwner {
   session: Session | undefined = undefined;
   /** Reason why the connection closed. Undefined until then. */
   closedBy: TrunklineError | undefined = undefined;
+  /** @internal Connections that serve one client are given the same check before their first session. */
+  checkUser: UserCheck = createUserCheck();
+  /** @internal Whether the connection has closed because its credentials belong to another user. */
+  hasUserChanged = false;
 
   private readonly roles: Role[] = [];
   private readonly waiting = new Waiters();
@@ -491,6 +496,7 @@ export class Connection implements TimerOwner {
       this.refuseVersion(session, tooOld);
       return;
     }
+    if (!this.keepsUser(session.user, this.token)) return;
     this.state = 'open';
     this.fastFailovers = 0;
     this.previous = session.nonce;
@@ -506,6 +512,25 @@ export class Connection implements TimerOwner {
     this.options.log.info({ address: this.address, peer: session.peer.name }, 'connected');
     for (const role of [...this.roles]) if (session.state === 'open') role.onOpen(session);
     this.waiting.resolve();
+  }
+
+  /**
+   * Closes the connection if the dispatcher reports another user (PROTOCOL.md §52). A relay carries neither commands nor
+   * per-user streams, so its link continues under any name.
+   */
+  private keepsUser(user: string, token?: string): boolean {
+    const error = relaysStreams(this.context) ? undefined : this.checkUser(user, token);
+    if (error === undefined) return true;
+    const unaware = this.unawareRoles;
+    this.hasUserChanged = true;
+    void this.close(error);
+    for (const role of unaware) role.onFailed?.(error);
+    return false;
+  }
+
+  /** The clients and providers that would not learn of a failure from their first `ready` call. */
+  private get unawareRoles(): Role[] {
+    return this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
   }
 
   private control(session: Session, type: number, batch: Uint8Array, at: number): void {
@@ -544,7 +569,12 @@ export class Connection implements TimerOwner {
 
   private expires(session: Session, expiry: payload.Expiry | undefined): void {
     const { context, token, log } = this.options;
-    if (expiry === undefined || typeof token !== 'function') return;
+    if (expiry === undefined) return;
+    if (expiry.user && !expiry.code) {
+      this.keepsUser(expiry.user);
+      return;
+    }
+    if (typeof token !== 'function' || !this.keepsUser(expiry.user ?? '', this.renewal?.sent)) return;
     this.renewal ??= new TokenRenewal(session, this.token, { context, token, log });
     this.renewal.receive(expiry);
   }
@@ -564,7 +594,7 @@ export class Connection implements TimerOwner {
     const final = !reason.retryable && (wasOpen || !(this.triesAnotherToken(reason) || this.isTolerated(reason)));
     if (wasOpen || final) this.options.log.info({ address: this.address, reason: reason.message }, 'disconnected');
     if (final) {
-      const unaware = this.previous !== undefined || this.waiting.size === 0 ? [...this.roles] : [];
+      const unaware = this.unawareRoles;
       this.finish(reason);
       for (const role of unaware) role.onFailed?.(reason);
       return;

@@ -56,6 +56,7 @@ export const FEATURES = [
   'skip',
   'overdue',
   'late',
+  'identity',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 
@@ -101,13 +102,13 @@ function isListed(feature: Feature, context: SessionContext, { link, isInitiator
   if (feature === 'retract') return !isInitiator;
   if (feature === 'runs' || feature === 'echo') return relaysStreams(context);
   if (feature === 'parts') return link.needsParts === true;
-  if (feature === 'marks') return !relaysStreams(context);
+  if (feature === 'marks' || feature === 'identity') return !relaysStreams(context);
   if (feature === 'delta') return isInitiator && !withoutDeltas.has(context);
   return true;
 }
 
 /** Returns the fields that HELLO and WELCOME have in common. */
-function greeting(context: SessionContext, session: Greeter): payload.Welcome {
+function greeting(context: SessionContext, session: Greeter): Omit<payload.Welcome, 'user'> {
   const { limits, identity } = context;
   return {
     nonce: session.nonce,
@@ -126,6 +127,6 @@ export function helloBatch(context: SessionContext, session: Greeter, credential
   return singleMessage({ type: Type.HELLO }, payload.hello.encode(fields));
 }
 
-export function welcomeBatch(context: SessionContext, session: Greeter): Uint8Array {
-  return singleMessage({ type: Type.WELCOME }, payload.welcome.encode(greeting(context, session)));
+export function welcomeBatch(context: SessionContext, session: Greeter, user: string): Uint8Array {
+  return singleMessage({ type: Type.WELCOME }, payload.welcome.encode({ ...greeting(context, session), user }));
 }

@@ -25,6 +25,8 @@ export interface SessionHostOptions {
   readonly refuse?: (hello: payload.Hello, link: Link, admission: object | undefined) => TrunklineError | undefined;
   /** Returns the maximum size of an authenticated peer's messages, given the usual one. */
   readonly maxMessageOf?: (admission: object, usual: number) => number;
+  /** Returns the user that WELCOME reports to an authenticated peer. */
+  readonly userOf?: (admission: object) => string;
 }
 
 /**
@@ -200,7 +202,8 @@ export class SessionHost implements LinkEvents, TimerOwner {
     const maxMessage = (admission && this.options.maxMessageOf?.(admission, usual)) ?? usual;
     // A connection can outlast its session, so a limit is also lifted.
     link.limitBatches?.(maxMessage < usual ? Math.max(maxMessage, SMALL_BATCH) : Number.POSITIVE_INFINITY);
-    const session = Session.accept(link, this.options.context, this.events, hello, admission, maxMessage);
+    const user = (link.inProcess === undefined && admission && this.options.userOf?.(admission)) || '';
+    const session = Session.accept(link, this.options.context, this.events, hello, admission, { maxMessage, user });
     if (session.state === 'closed') {
       link.close();
       return;

@@ -65,6 +65,8 @@ export class Session extends SendingEnd implements TimerOwner {
   peerFeatures: readonly Feature[] = NO_FEATURES;
   /** Product version of the peer, or `1.x` if it reports none. Empty until the session is open. */
   peerVersion = '';
+  /** The user in WELCOME, which is empty unless a dispatcher has authenticated the connecting side. */
+  user = '';
   /** Time at which the last batch was received. */
   lastReceived: number;
   /** Whether the peer has missed its heartbeats but is still connected. A busy peer is sent no data messages. */
@@ -142,11 +144,12 @@ export class Session extends SendingEnd implements TimerOwner {
     events: SessionEvents,
     hello: payload.Hello,
     admission?: object,
-    maxMessage = context.limits.maxMessage,
+    { maxMessage = context.limits.maxMessage, user = '' } = {},
   ): Session {
     const session = new Session(link, context, events, copyOf(hello.nonce), NO_CREDENTIALS, copyOf(hello.previous));
     session.admission = admission;
     session.maxMessage = maxMessage;
+    session.user = user;
     if (link.inProcess === undefined) session.sendWelcome();
     session.open(hello);
     return session;
@@ -164,7 +167,7 @@ export class Session extends SendingEnd implements TimerOwner {
 
   /** Sends WELCOME. Also called for a repeated HELLO, because the first WELCOME may have been lost. */
   sendWelcome(): void {
-    this.link.send(welcomeBatch(this.context, this));
+    this.link.send(welcomeBatch(this.context, this, this.user));
   }
 
   /**
@@ -282,6 +285,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (type === Type.WELCOME) {
       const welcome = this.decode(payload.welcome, batch, 0);
       if (welcome === undefined || !sameBytes(welcome.nonce, this.nonce)) return;
+      this.user = welcome.user ?? '';
       if (welcome.heartbeatMs > 0) this.open(welcome);
       else this.countFault('payload');
     } else if (type === Type.BYE) {
@@ -461,7 +465,7 @@ export class Session extends SendingEnd implements TimerOwner {
     return false;
   }
 
-  private open(peer: payload.Welcome): void {
+  private open(peer: Omit<payload.Welcome, 'user'>): void {
     if (!this.move('open')) return;
     this.peer = { instance: copyOf(peer.instance), name: peer.name.slice(0, MAX_NAME) };
     this.peerMaxMessage = peer.maxMessage;

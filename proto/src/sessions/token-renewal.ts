@@ -44,7 +44,7 @@ export class TokenRenewal implements TimerOwner {
   /** Number of the latest call whose token was used. The result of an earlier, slower call is outdated. */
   private answered = 0;
   /** The token of the RENEW that the dispatcher has not answered yet. */
-  private sent: string | undefined = undefined;
+  sent: string | undefined = undefined;
   /** Whether a failure has been logged since the last renewal. */
   private warned = false;
 

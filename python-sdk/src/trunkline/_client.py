@@ -84,6 +84,12 @@ class Router:
     def on_failed(self, reason: TrunklineError) -> None:
         self.close(reason)
 
+    def on_user_changed(self, reason: TrunklineError) -> None:
+        for table in self.tables:
+            table.empty()
+        self.requests.discard()
+        self.close(reason)
+
     def close(self, failure: TrunklineError | None) -> None:
         if not self.closed.is_set():
             self._set_state("closed", failure)

@@ -26,13 +26,14 @@ from ._links import LINGER, Address, Link, parse_address
 from ._secret import Secret
 from ._session import Session, decode, session_lost
 from ._tokens import TokenFunction, TokenRenewal, TokenSource, fetch_token
+from ._user_check import UserCheck
 from ._version import VERSION
 from ._wire import CUT_OFF, MAX_BATCH, NO_SERVICE, Frame, Route, Run, Type
 from ._zmtp import open_zmtp
 
 FEATURES = (
     "notice known verbs recall handback position keys source flow ids timestamp renew sync again answers tables calls"
-    " load detach move leave echo stop commands permanent push declared skip overdue late"
+    " load detach move leave echo stop commands permanent push declared skip overdue late identity"
 )
 
 # Times in seconds.
@@ -89,6 +90,7 @@ class Roles(Protocol):
     def on_credit(self) -> None: ...
     def on_lost(self, reason: TrunklineError) -> None: ...
     def on_failed(self, reason: TrunklineError) -> None: ...
+    def on_user_changed(self, reason: TrunklineError) -> None: ...
     def on_waiting(self, code: int, reason: str) -> None: ...
 
 
@@ -100,6 +102,7 @@ class NoRoles:
     def on_credit(self) -> None: ...
     def on_lost(self, reason: TrunklineError) -> None: ...
     def on_failed(self, reason: TrunklineError) -> None: ...
+    def on_user_changed(self, reason: TrunklineError) -> None: ...
     def on_waiting(self, code: int, reason: str) -> None: ...
 
 
@@ -113,6 +116,7 @@ class Attempt:
         self.answered = asyncio.Event()
         self.ended = asyncio.Event()
         self.on_cut_off: Callable[[Attempt], None] = lambda _: None
+        self.user = UserCheck()
         self.scouts: dict[int, asyncio.Task[None]] = {}
         """The tasks that look for another dispatcher to move to, by address index."""
         self.is_peer_stopping = False
@@ -140,7 +144,14 @@ class Attempt:
     def schedule_flush(self) -> None:
         self._loop.call_soon(self.session.flush)
 
+    def _keeps_user(self, user: str, token: Secret[str] | None) -> bool:
+        if error := self.user.check(user, token):
+            self.session.close(error)
+        return error is None
+
     def on_open(self) -> None:
+        if not self._keeps_user(self.session.peer.user, self.session.token):
+            return
         self.opened_at = time.monotonic()
         if callable(self._token.reveal()):
             self._renewal = TokenRenewal(self.session, self._token)
@@ -158,8 +169,11 @@ class Attempt:
             self.on_cut_off(self)
         elif isinstance(item, Run) or item.type != Type.EXPIRY:
             self._roles.on_message(item)
-        elif self._renewal is not None and (expiry := decode(payloads.Expiry, item)):
-            self._renewal.on_expiry(expiry)
+        elif expiry := decode(payloads.Expiry, item):
+            if expiry.user and not expiry.code:
+                self._keeps_user(expiry.user, None)
+            elif self._renewal is not None and self._keeps_user(expiry.user, self._renewal.sent):
+                self._renewal.on_expiry(expiry)
 
     def on_credit(self) -> None:
         self._roles.on_credit()
@@ -174,6 +188,9 @@ class Attempt:
         if self._ticker is not None:
             self._ticker.cancel()
             self._roles.on_lost(reason)
+        if self.user.has_changed:
+            # The link may take a while to close, during which the application must not read the previous user's data.
+            self._roles.on_user_changed(reason)
 
     async def greet(self) -> None:
         """Repeats HELLO until the dispatcher answers (M-19)."""
@@ -224,6 +241,7 @@ class Connection:
         # Each client has its own instance ID, so that a forked process never shares publish numbers with its parent.
         self._instance = os.urandom(16)
         self._previous = b""
+        self._user = UserCheck()
         self._problems: dict[str, str] = {}
         self._refused: set[str] = set()
         self._attempt_factors: dict[str, int] = {}
@@ -286,6 +304,7 @@ class Connection:
             address = self._addresses[index % count]
             attempt = Attempt(self._roles, self._hello(), self._token, address.text)
             attempt.on_cut_off = self._send_scouts
+            attempt.user = self._user
             self._current = (address, attempt.session)
             try:
                 reason = await self._use(attempt, address)
@@ -389,6 +408,8 @@ class Connection:
 
     def _check_final(self, reason: TrunklineError, address: Address, attempt: Attempt) -> None:
         """Raises `reason` if the client must not reconnect after it (M-32)."""
+        if self._user.has_changed:
+            raise reason
         if reason.retryable:
             return
         if reason.code == "HANDSHAKE_REFUSED" or attempt.session.was_refused:

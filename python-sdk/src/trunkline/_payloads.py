@@ -34,6 +34,7 @@ class Welcome(Payload):
     credit: int = 0
     features: list[str] = field(default_factory=list)
     version: str = ""
+    user: str = ""
 
 
 @dataclass
@@ -287,3 +288,4 @@ class Expiry(Payload):
     remaining_ms: int = 0
     code: str = ""
     message: str = ""
+    user: str = ""

@@ -272,6 +272,11 @@ class RequestTable:
         reader.on_lost(reason)
         self._leave_line(reader)
 
+    def discard(self) -> None:
+        """Drops the messages that the application has not read yet."""
+        for reader in list(self._readers.values()):
+            reader.discard()
+
     def close(self, failure: TrunklineError | None) -> None:
         self.is_closed = True
         for reader in list(self._readers.values()):

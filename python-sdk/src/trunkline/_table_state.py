@@ -359,6 +359,11 @@ class TableState:
             self.status = ("stale", UNDECODED) if self._undecoded else ("live", "")
         self._changed.set()
 
+    def empty(self) -> None:
+        """Deletes all rows of a table that is about to end."""
+        self._target = {}
+        self._show_target()
+
     def finish(self, failure: TrunklineError | None, reason: str = "the table was closed") -> None:
         if self.is_ended:
             return

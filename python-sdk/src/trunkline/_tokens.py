@@ -46,6 +46,8 @@ class TokenRenewal:
         self._session = session
         self._source = source
         self._token = session.token
+        self.sent: Secret[str] | None = None
+        """The token of the latest RENEW."""
         self._answer: asyncio.Future[payloads.Expiry] | None = None
         self._task: asyncio.Task[None] | None = None
 
@@ -80,6 +82,7 @@ class TokenRenewal:
 
     async def _renew(self, token: Secret[str]) -> int:
         self._answer = asyncio.get_running_loop().create_future()
+        self.sent = token
         self._session.send(Type.RENEW, payloads.Renew(token.reveal()))
         expiry = await self._answer
         if expiry.code:

@@ -1,4 +1,4 @@
-import { messageOf, TrunklineError } from '@trunkline/proto/internal';
+import { createUserCheck, messageOf, TrunklineError, type UserCheck } from '@trunkline/proto/internal';
 import { isUnnamedJwt, rankOf, userOf } from './token-user.js';
 
 export type TokenFunction = () => string | Promise<string>;
@@ -32,6 +32,7 @@ const UNNAMED =
  * or none.
  */
 export class Login {
+  private readonly checkReportedUser = createUserCheck();
   /** The token that identifies this login's user. */
   private userToken: string | undefined = undefined;
   /** The latest token that a connection has received from the function. */
@@ -73,6 +74,13 @@ export class Login {
     this.isAsync = isPending(result);
     return this.isAsync ? Promise.resolve(result).then((token) => this.admit(token)) : this.admit(result as string);
   };
+
+  /**
+   * Shared by the login's connections, because the dispatcher may tell apart users whose tokens look alike. If only the
+   * page knows the claim that names the user, `admit` decides.
+   */
+  readonly checkUser: UserCheck = (user, token) =>
+    this.owner.userClaim !== undefined && user.startsWith('claims-') ? undefined : this.checkReportedUser(user, token);
 
   /** Calls a token function and reports its failure, which may be temporary and therefore does not end the login. */
   private call(token: TokenFunction): string | Promise<string> {

@@ -11,9 +11,11 @@ import {
   useMemo,
   useReducer,
   useRef,
+  useState,
+  useSyncExternalStore,
 } from 'react';
 import type { Client } from '../client.js';
-import type { LiveClient } from '../live-client.js';
+import { type LiveClient, logOf } from '../live-client.js';
 import { ClientSource } from './client-source.js';
 import { Login } from './login.js';
 import { userOf } from './token-user.js';
@@ -65,6 +67,32 @@ export function useLatest<Value>(value: Value): { readonly current: Value } {
 /** Returns a number for the dependencies of a memo, and the function that changes it. */
 export const useCounter = (): [number, () => void] => useReducer((count: number) => count + 1, 0);
 
+/**
+ * Counts the clients that have closed because of another user. Like the hooks, it is an external store, so the next
+ * login begins in the first render that would show their end.
+ */
+class UserChanges {
+  private count = 0;
+  private last: LiveClient | undefined = undefined;
+  private listener: (() => void) | undefined = undefined;
+
+  check(client: LiveClient): void {
+    if (!client.connection.hasUserChanged || client === this.last) return;
+    this.last = client;
+    this.count++;
+    this.listener?.();
+  }
+
+  readonly subscribe = (listener: () => void): (() => void) => {
+    this.listener = listener;
+    return () => {
+      this.listener = undefined;
+    };
+  };
+
+  readonly read = (): number => this.count;
+}
+
 /** What differs between the entry points. */
 interface Platform {
   openConnection(address: string | readonly string[], options: Lenient<ConnectOptions>): Connection;
@@ -78,17 +106,28 @@ export function useProvider(props: GivenProps, platform: Platform): ReactElement
   const { client, token, onError, children } = props;
   const latest = useLatest(props);
   const [attempt, reconnect] = useCounter();
-  const login = useLogin(props, latest, reconnect, platform.consoleLog);
+  const [userChanges] = useState(() => new UserChanges());
+  const changes = useSyncExternalStore(userChanges.subscribe, userChanges.read, userChanges.read);
+  const login = useLogin(props, latest, { reconnect, changes, defaultLog: platform.consoleLog });
   const source = useMemo(
     () => new ClientSource(login, () => clientOf(latest, login, platform), client ? undefined : reconnect),
     [login, typeof token === 'string' && token, attempt],
   );
   useEffect(() => {
     const [opened, release] = source.take();
-    if (onError === undefined || opened instanceof TrunklineError) return release;
-    const unlisten = opened.on('error', (error) => latest.current.onError?.(error));
+    if (opened instanceof TrunklineError) return release;
+    userChanges.check(opened);
+    const unlistenState = opened.on('state', () => userChanges.check(opened));
+    const report = (error: TrunklineError) => {
+      // An application may log its user out at UNAUTHENTICATED, although the next client is about to connect.
+      const isReplaced = !client && opened.connection.hasUserChanged && error === opened.connection.closedBy;
+      if (isReplaced) logOf(opened).warn({ code: error.code }, error.message);
+      else latest.current.onError?.(error);
+    };
+    const unlistenError = onError === undefined ? undefined : opened.on('error', report);
     return () => {
-      unlisten();
+      unlistenState();
+      unlistenError?.();
       release();
     };
   }, [source, onError === undefined]);
@@ -98,8 +137,7 @@ export function useProvider(props: GivenProps, platform: Platform): ReactElement
 function useLogin(
   { address, client, token, userClaim }: GivenProps,
   latest: Latest,
-  reconnect: () => void,
-  defaultLog: Log,
+  { reconnect, changes, defaultLog }: { reconnect(): void; changes: number; defaultLog: Log },
 ): Login {
   const hasHadUser = useRef(false);
   const hasWarned = useRef(false);
@@ -123,7 +161,7 @@ function useLogin(
     const firstToken = typeof token === 'string' ? token : '';
     const owner = { token: newestToken, firstToken, userClaim, replace, reconnect, report, warnOnce };
     return new Login(hasHadUser.current, owner);
-  }, [identity, client, count]);
+  }, [identity, client, count, changes]);
   useInsertionEffect(() => {
     if (token || client) hasHadUser.current = true;
   }, [login]);
@@ -150,7 +188,9 @@ function clientOf(latest: Latest, login: Login, platform: Platform): LiveClient 
       ...given,
       token: typeof token === 'function' ? login.fetchToken : (token ?? undefined),
     } as ConnectOptions;
-    const created = new platform.Client(platform.openConnection(address, options), { log });
+    const connection = platform.openConnection(address, options);
+    connection.checkUser = login.checkUser;
+    const created = new platform.Client(connection, { log });
     created.on('state', (state) => {
       if (state === 'connected') login.connected();
       else if (state === 'closed') login.closed(created);

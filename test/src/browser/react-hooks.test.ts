@@ -17,6 +17,7 @@ import { Activity, StrictMode, useEffect } from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
 import { keepPreviousData, TrunklineProvider, useClient, useTable } from 'trunkline/react';
+import { connect } from 'trunkline/subscriber';
 
 function Probe({ args }) {
   const result = useTable(...args);
@@ -28,9 +29,10 @@ function Probe({ args }) {
 }
 const main = document.body.appendChild(document.createElement('main'));
 let root = createRoot(main);
-console.error = (...args) => logged.push(JSON.stringify(args));
+console.error = console.warn = (...args) => logged.push(JSON.stringify(args));
 const onError = ({ code }) => errors.push(code);
 Object.assign(globalThis, {
+  connect,
   keepPreviousData,
   show: ({ mode, ...props }, ...args) => flushSync(() => root.render(
     <StrictMode><TrunklineProvider {...{ onError, ...props }}><Activity mode={mode}>{args.length > 0 && <Probe args={args} />}</Activity></TrunklineProvider></StrictMode>,
@@ -219,6 +221,40 @@ test('React hooks', requires('chromium'), async (t) => {
     await shows('live bob');
     const renders = (await page.run('renders')) as string[];
     assert.match(renders.join(), /ada,loading,(loading bob,)?live bob$/);
+  });
+
+  const cut = (user: string) => {
+    for (const { principal, session } of local.dispatcher.peers.values())
+      if (principal.name === user) session.close('SESSION_LOST', 'the test has closed the session', true);
+  };
+
+  // With this `userClaim`, only the dispatcher can tell the two users apart.
+  const alike = `userClaim: 'aud'`;
+  await t.test('a reconnect starts over if the dispatcher reports another user', async () => {
+    await rendersOf(`globalThis.current = ada; show({ token: () => current, ${alike} }, 1, {}, ${early})`, 'live ada');
+    await page.run('renders = []; current = bob');
+    cut('ada');
+    await shows('live bob');
+    assert.match(((await page.run('renders')) as string[]).join(), /^(stale ada,)?loading,(loading bob,)?live bob$/);
+    assert.deepEqual(await page.run('errors'), []);
+    assert.match((await page.run('logged.join()')) as string, /changed to jwt:bob/);
+  });
+
+  await t.test('a new string token starts over if the dispatcher reports another user', async () => {
+    await rendersOf(`show({ token: ada, ${alike} }, 1, {}, ${early})`, 'live ada');
+    const renders = await rendersOf(`show({ token: bob, ${alike} }, 1, {}, ${early})`, 'live bob');
+    assert.match(renders.join(), /^stale ada,loading,(loading bob,)?live bob$/);
+  });
+
+  await t.test("the hooks of an application's own client are emptied when its user changes", async () => {
+    await page.run(
+      `globalThis.current = ada; connect('/trunkline', { token: () => current }).then((own) => void (globalThis.own = own))`,
+    );
+    await rendersOf(`show({ client: own }, 1, {}, ${early})`, 'live ada');
+    await page.run('current = bob');
+    cut('ada');
+    await shows('ended UNAUTHENTICATED');
+    assert.deepEqual(await page.run('errors'), ['UNAUTHENTICATED']);
   });
 
   await t.test('a null token connects without a token', async () => {

@@ -59,7 +59,6 @@ test('renews the token within the session, despite calls that hang, throw or ret
   const { runtime, warnings, open, issue } = await start();
   const first = issue();
   const replies = [() => first, hang, () => first, issue, () => Promise.reject(new Error('offline')), () => 'wrong'];
-  replies.push(() => issue('viewer', 'bob'));
   const { client, events } = await open(() => (replies.shift() ?? issue)());
   await runtime.advance(4 * MINUTE);
   assert.deepEqual([replies, events, client.state], [[], [], 'connected']);
@@ -91,17 +90,14 @@ test('applies the permissions of a renewed token', async () => {
   assert.deepEqual(events, []);
 });
 
-test("a token of another user does not extend the session, which ends at the first token's expiry", async () => {
-  const { runtime, dispatcher, warnings, open, issue } = await start();
+test('a token of another user closes the client at its renewal', async () => {
+  const { runtime, dispatcher, open, issue } = await start();
   let name = 'ada';
   const { events } = await open(() => issue('viewer', name));
   name = 'bob';
-  await runtime.advance(MINUTE - 100);
-  assert.deepEqual(events, []);
-  assert.match(warnings.join(), /belongs to a different user/);
+  await runtime.advance(MINUTE / 2 + 100);
+  assert.deepEqual([events, dispatcher.peers.size], [['closed', 'UNAUTHENTICATED'], 0]);
   assert.ok(dispatcher.core.audit.newest().some(({ action, result }) => `${action} ${result}` === 'renew FORBIDDEN'));
-  await runtime.advance(1000);
-  assert.deepEqual(events, ['disconnected', 'connected']);
 });
 
 test('a session that is renewed while its old token is verified again survives the rejection of that token', async () => {

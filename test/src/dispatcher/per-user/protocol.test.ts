@@ -39,6 +39,23 @@ test("a session keeps its user if the renewed token has another name, or another
   );
 });
 
+test('EXPIRY names the other user of a token, even if neither JWT has a name', async () => {
+  const server = await MemoryDispatcher.start([{ code: 1 }], { access });
+  const client = await server.peer({}, jwtOf(undefined, { id: 1 }));
+  const replies = () =>
+    client.received.filter(({ type }) => type === 'EXPIRY').map(({ raw }) => payload.expiry.decode(raw));
+  const settled = (count: number) =>
+    until(async () => (await server.settle()) ?? replies().length === count, 'the token is verified');
+  await settled(1);
+  for (const [index, claims] of [{ id: 1, jti: 'next' }, { id: 2 }].entries()) {
+    client.session.send({ type: Type.RENEW }, payload.renew.encode({ token: jwtOf(undefined, claims) }));
+    await settled(index + 2);
+  }
+  const [, same, other] = replies();
+  assert.deepEqual([same!.code, same!.user, other!.code], ['', '', 'FORBIDDEN']);
+  assert.match(`${client.session.user} ${other!.user}`, /^(claims-\w{32}) (?!\1)claims-\w{32}$/);
+});
+
 test('a definition from a program is not relayed either', async () => {
   const system = new MemoryRelays();
   await system.start(CENTRE, [{ code: 1 }]);

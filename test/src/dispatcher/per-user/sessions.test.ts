@@ -120,23 +120,23 @@ test('the schema describes the params without the user, and "restrict" sees both
   await assert.rejects(bob!.request(1), { code: 'FORBIDDEN' });
 });
 
-test('a client that reconnects as another user does not resume the stream of the first', async (t) => {
-  const shop = await Shop.start(t, [{ code: 1, perUser: true, keep: 'lastPerKey', linger: '1m' }]);
+test('a reload that changes the claim with the user closes the renamed clients, and empties their tables', async (t) => {
+  const services = [{ code: 1, perUser: true, keep: 'lastPerKey' }];
+  const shop = await Shop.start(t, services);
   (await shop.provider()).provideTable(1, (table) => table.replace([[userIn(table), 1]]));
-  let token = ADA;
-  const table = (await shop.client(() => token)).table(1);
+  const [renamed, same] = await Promise.all(['ada', '7'].map((name) => shop.client(jwtOf(name, { id: 7 }))));
+  const table = renamed!.table(1);
   await table.ready();
-  token = BOB;
-  for (const { principal, session } of shop.local.dispatcher.peers.values())
-    if (principal.name === 'ada') session.close('SESSION_LOST', 'the test has closed the session', true);
-  await until(() => [...table.keys()].join() === 'bob', "the table has only Bob's row");
+  await shop.reload(services, { access: { ...access, jwt: { ...access.jwt, user: 'id' } } });
+  await until(() => renamed!.state === 'closed', 'the client has closed');
+  assert.deepEqual([table.size, table.error?.code, same!.state], [0, 'UNAUTHENTICATED', 'connected']);
 });
 
-test("a reload that changes the claim with the user ends the renamed client's per-user subscriptions", async (t) => {
+test("a reload that takes a client's name away ends its per-user subscriptions", async (t) => {
   const services = [{ code: 1, perUser: true }, { code: 2 }];
   const shop = await Shop.start(t, services);
   (await shop.provider()).provide({ from: 1, to: 2 }, (stream) => void stream.respond(stream.paramsBytes));
-  const client = await shop.client(jwtOf('ada', { id: 7 }));
+  const client = await shop.client(ADA);
   const [own, shared] = [record(client.subscribe(1)), record(client.subscribe(2, { params: 2 }))];
   await until(() => own.length > 1 && shared.length > 1, 'both streams have a value');
   await shop.reload(services, { access: { ...access, jwt: { ...access.jwt, user: 'id' } } });
@@ -148,12 +148,9 @@ test("a reload that changes the claim with the user ends the renamed client's pe
       ['live', '2'],
     ],
   );
-  assert.equal(await shop.fetch(jwtOf('ada', { id: 7 }), '/services/1/value'), '{"user":"7"}');
-  const again = record(client.subscribe(1));
-  await until(() => again.includes('{"user":"7"}'), 'the session has its new user');
 });
 
-test('a key is a user of its own kind, and a new name ends its subscriptions', async (t) => {
+test('a key is a user of its own kind, and a new name closes its client', async (t) => {
   const [own, pair] = [curveKeyPair(), curveKeyPair()];
   const { curve } = writeKeys(temporaryFolder(t), { own, allowed: [pair.publicKey] });
   const named = (name: string) => ({ access: { ...access, keys: [{ name, key: pair.publicKey, role: 'backend' }] } });
@@ -166,9 +163,9 @@ test('a key is a user of its own kind, and a new name ends its subscriptions', a
   await until(() => lines.length > 1, 'an event has arrived');
   const { effects = [] } = await shop.reload(services, named('other'));
   await until(() => lines.length > 2, 'the subscription has ended');
-  assert.deepEqual(lines, ['live', '"key:backend"', 'end FORBIDDEN']);
+  assert.deepEqual(lines, ['live', '"key:backend"', 'end UNAUTHENTICATED']);
   assert.equal(
     effects.find(({ text }) => text.startsWith('service 1'))!.text,
-    'service 1: 1 subscription ends with FORBIDDEN, because the client gets another name',
+    'service 1: 1 subscription ends with UNAUTHENTICATED, because the client becomes another user and closes',
   );
 });

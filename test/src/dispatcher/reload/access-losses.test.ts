@@ -95,14 +95,9 @@ test('the plan counts the AMQP consumers on a channel that loses a permission', 
 });
 
 const USER = { subscribe: [1], provide: [1], consume: [2] };
-const renamed = (role: object) => ({
-  ...file(undefined),
-  access: { roles: { role }, tokens: [{ name: 'lovelace', role: 'role', sha256: sha256(ADA) }] },
-});
 const shared = { ...file(undefined), tokens: [ROOT, ADA] };
 
 for (const [change, before, after] of [
-  ['a renamed token', file(USER), renamed(USER)],
   ['a shared token that gets a name', shared, file(USER)],
   ['a named token that becomes shared', file(USER), shared],
   ['a new filter', file(USER), file({ ...USER, filter: 'key != "secret"' })],
@@ -125,9 +120,9 @@ for (const [change, before, after] of [
   });
 }
 
-test('the plan judges a renamed token by its new role', async (t) => {
-  const { local, subscription } = await start(t, file(USER), ADA);
-  local.write(renamed({ provide: [1] }));
+test('the plan judges a shared token that gets a name by its new role', async (t) => {
+  const { local, subscription } = await start(t, shared, ADA);
+  local.write(file({ provide: [1] }));
   const { effects } = await local.daemon.reloadOrThrow();
   assert.deepEqual(
     effects!.filter(({ code }) => code === 1).map(({ text }) => text),

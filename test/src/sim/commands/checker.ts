@@ -43,7 +43,7 @@ const TRACE_ID = /c0ffee(\d{26})/g;
 export const traceparentOf = ({ id }: Attempt): string => `00-c0ffee${`${id}`.padStart(26, '0')}-${'1'.repeat(16)}-01`;
 
 /** The errors with which an attempt of this workload can fail before its start, although they are not retryable. */
-const REFUSALS = ['ABORTED', 'CLOSED', 'FORBIDDEN', 'UNKNOWN_SERVICE', 'SERVICE_REMOVED'];
+const REFUSALS = ['ABORTED', 'CLOSED', 'FORBIDDEN', 'UNAUTHENTICATED', 'UNKNOWN_SERVICE', 'SERVICE_REMOVED'];
 
 const endsOf = ({ dialler, acceptor }: Wire, toAcceptor: boolean) =>
   toAcceptor ? { from: dialler, to: acceptor } : { from: acceptor, to: dialler };

@@ -105,7 +105,7 @@ export class Caller {
   readonly process: SimProcess;
   readonly pending = new Set<Attempt>();
   hasChangedUser = false;
-  private readonly client: Client;
+  private client: Client;
   private user: string;
   private orders = 0;
 
@@ -119,11 +119,18 @@ export class Caller {
       tokenOf(this.user, sim.isCalm ? undefined : scenario.tokenLife && world.now + scenario.tokenLife);
     this.user = name;
     this.process = new SimProcess(world, name, limits);
-    this.client = new Client(connect(sim, this.process, addresses, token));
-    this.client.on('error', ({ code }) => world.trace(`${name} reports ${code}`));
+    const open = () => {
+      const client = new Client(connect(sim, this.process, addresses, token));
+      client.on('error', ({ code }) => {
+        world.trace(`${name} reports ${code}`);
+        if (client.connection.hasUserChanged) this.client = open();
+      });
+      return client;
+    };
+    this.client = open();
   }
 
-  /** Switches between two users, from the next token on. */
+  /** Switches between two users, from the next token on. The client then closes, and is replaced. */
   changeUser(): void {
     const { name } = this.process;
     this.hasChangedUser = true;
