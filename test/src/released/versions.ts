@@ -21,6 +21,9 @@ const PACKAGES = {
   cli: 'cli',
 } as const;
 
+/** Has the NATS client of 1.5.0, which imports a file that later clients do not export. Only its clusters load it. */
+const RELEASED_LIBRARIES = join(repository, 'test/tools/node_modules');
+
 /** One version, with the current types. Tests use only the parts of them that the release has too. */
 export interface Version {
   /** The folder with the built packages, the Python SDK and the manual. */
@@ -52,7 +55,8 @@ function linkLibraries(modules: string): void {
   const installed = join(repository, 'node_modules');
   mkdirSync(join(modules, '@trunkline'), { recursive: true });
   for (const name of readdirSync(installed)) {
-    if (!name.startsWith('.') && name !== '@trunkline') symlinkSync(join(installed, name), join(modules, name));
+    if (name.startsWith('.') || name === '@trunkline') continue;
+    symlinkSync(join(name === '@nats-io' ? RELEASED_LIBRARIES : installed, name), join(modules, name));
   }
   for (const [folder, name] of Object.entries(PACKAGES))
     symlinkSync(join(modules, '..', folder), join(modules, '@trunkline', name));
