@@ -35,7 +35,7 @@ export { createUserCheck, isRenamedUser, type UserCheck } from './sessions/user-
 export { majorOf, ownVersion, PRODUCT_VERSION, refuseOlderDispatcher, reportedVersion } from './sessions/versions.js';
 export { guardedLog, messageOf, reasonOf, textOf } from './thrown.js';
 export { MAX_DELAY, Timer, type TimerOwner, Timers } from './timers.js';
-export { type Address, formatAddress, parseAddress } from './transports/address.js';
+export { type Address, formatAddress, isLoopback, missingProtection, parseAddress } from './transports/address.js';
 export { Waiters } from './waiters.js';
 export { warnOnce } from './warn-once.js';
 export { bodyIdOf } from './wire/body-id.js';

@@ -5,7 +5,9 @@ import {
   KnownOptions,
   type Lenient,
   type Log,
+  missingProtection,
   type Opened,
+  parseAddress,
   type payload,
   type ServiceTypes,
   type SessionLimits,
@@ -23,7 +25,7 @@ import type { TypedProvider } from './typed-provider.js';
 export interface BindOptions {
   /** Display name shown to operators. It is never used for authentication. Default: `node-<pid>`. */
   readonly name?: string;
-  /** Token that a dispatcher must present to connect. Default: no authentication. */
+  /** Token that a dispatcher must present to connect. An address that other machines can reach requires it, or `curve`. */
   readonly token?: string;
   /** Logger. Default: warnings and errors are written to the console. */
   readonly log?: Log;
@@ -38,7 +40,7 @@ export interface BindOptions {
   readonly cleanupTimeoutMs?: number | undefined;
   /**
    * Enables ZeroMQ CURVE encryption with this key pair (see docs/security.md). `allowedKeys` lists the dispatchers that
-   * may connect. Without that list, any dispatcher that knows the public key may connect. Default: no encryption.
+   * may connect, and is required if other machines can reach the address. Default: no encryption.
    */
   readonly curve?: Omit<CurveOptions, 'serverKey'>;
   /** Custom transport to use instead of the built-in ones. It is closed with the provider. */
@@ -92,6 +94,7 @@ export async function bind(address: string, options: Lenient<BindOptions> = {}):
     knownToCurve.check(curve, log);
     checkCurveAddresses([address]);
   }
+  checkReach(address, options);
   const provider = new Provider({ log, cleanupTimeoutMs, dispose: () => transport.close() });
   const transport = options.transport ?? openTransport({ log, curve });
   const host = provider.host(nodeContext(options), {
@@ -105,6 +108,24 @@ export async function bind(address: string, options: Lenient<BindOptions> = {}):
     throw error;
   }
   return provider;
+}
+
+const UNPROTECTED = {
+  credentials: 'pass { token: SECRET } and set the same "token" in the dispatcher, or bind to 127.0.0.1',
+  allowlist: "list the dispatchers' public keys, as in { curve: { publicKey, secretKey, allowedKeys: [KEY] } }",
+};
+
+/** A client that connects to a provider directly would bypass the dispatcher's roles. */
+function checkReach(address: string, { token = '', curve, transport }: Lenient<BindOptions>): void {
+  // A custom transport can have addresses of its own.
+  if (transport !== undefined && !/^(tcp|wss?):/.test(address)) return;
+  const keys = curve && { hasAllowlist: curve.allowedKeys !== undefined };
+  const missing = missingProtection(parseAddress(address, { listen: true }), token !== '', keys);
+  if (missing === undefined) return;
+  throw new TrunklineError(
+    'OPTION_INVALID',
+    `anyone on the network could connect to ${address}: ${UNPROTECTED[missing]}`,
+  );
 }
 
 function refusal(hello: payload.Hello, token: string): TrunklineError | undefined {

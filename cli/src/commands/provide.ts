@@ -1,5 +1,6 @@
 import { CommandService } from '@trunkline/dispatcher/internal/commands';
 import { TrunklineError } from '@trunkline/proto';
+import { missingProtection, parseAddress } from '@trunkline/proto/internal';
 import { type BindOptions, bind, type Codes, connect, type Provider } from '@trunkline/publisher';
 import { withCutOffListener } from '@trunkline/publisher/internal';
 import { addressesOf, connectionOptions, connectOptions, processOptions } from '../client.js';
@@ -32,7 +33,7 @@ export const provide: Command = {
     ...connectionOptions,
     'curve-allowed-keys-file': {
       value: 'FILE',
-      help: 'public keys of allowed dispatchers, one per line, for --bind (default: any key)',
+      help: 'public keys of allowed dispatchers, one per line, for --bind (required with CURVE, except on this machine)',
     },
   },
   details: `Runs COMMAND once per distinct request, regardless of the number of subscribers. When the last subscriber leaves,
@@ -131,14 +132,21 @@ async function stop(provider: Provider, timeoutMs: number | undefined): Promise<
 }
 
 /** Builds the options for `--bind`. In this mode, the connecting dispatcher must present the token. */
-function bindOptions(input: Input): BindOptions {
+function bindOptions(input: Input, address: string): BindOptions {
   const pair = pairOf(input);
   const allowedKeys = allowedKeysOf(input);
   if (pair === undefined && allowedKeys !== undefined) {
     throw new Failure(Exit.USAGE, '--curve-allowed-keys-file requires --curve-secret-key-file');
   }
   const curve = pair === undefined ? {} : { curve: { ...pair, ...(allowedKeys === undefined ? {} : { allowedKeys }) } };
-  return { ...processOptions(input, 'provide'), ...curve };
+  const options = processOptions(input, 'provide');
+  const keys = pair && { hasAllowlist: allowedKeys !== undefined };
+  const missing = missingProtection(parseAddress(address, { listen: true }), Boolean(options.token), keys);
+  if (missing !== undefined) {
+    const remedy = missing === 'allowlist' ? '--curve-allowed-keys-file' : '--token or TRUNKLINE_TOKEN';
+    throw new Failure(Exit.USAGE, `anyone on the network could connect to ${address}: set ${remedy}`);
+  }
+  return { ...options, ...curve };
 }
 
 /** Connects or binds the provider. Returns undefined if a signal arrives before the connection is established. */
@@ -149,7 +157,7 @@ async function open(input: Input, signal: AbortSignal): Promise<Provider | undef
     throw new Failure(Exit.USAGE, '--connect and --bind cannot be used together');
   }
   try {
-    if (address !== undefined) return await bind(address, bindOptions(input));
+    if (address !== undefined) return await bind(address, bindOptions(input, address));
     const options = connectOptions(input, 'provide');
     const onWaiting = ({ message }: { readonly message: string }) => printError(message);
     return await connect(addressesOf(input), {

@@ -1,4 +1,4 @@
-import type { Address } from '@trunkline/proto/internal';
+import { type Address, isLoopback } from '@trunkline/proto/internal';
 
 const everyInterface = new Set(['*', '0.0.0.0', '::']);
 
@@ -31,10 +31,4 @@ function sameHost(a: string, b: string): boolean {
  */
 function isLocal(host: string): boolean {
   return isLoopback(host) || everyInterface.has(host);
-}
-
-/** Whether a host is a loopback address, which only local processes can reach. */
-export function isLoopback(host: string): boolean {
-  const lower = host.toLowerCase();
-  return lower === 'localhost' || lower === '::1' || /^127\.[0-9.]+$/.test(lower);
 }

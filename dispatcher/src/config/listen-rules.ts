@@ -1,9 +1,9 @@
-import { type Address, parseAddress, TrunklineError } from '@trunkline/proto/internal';
+import { type Address, missingProtection, parseAddress, TrunklineError } from '@trunkline/proto/internal';
 import { TrustedProxies } from '@trunkline/proto/internal/node';
 import { asDictionary, asList, type Dictionary, own } from '../options/json.js';
 import { amqpOptions, secureAddress } from '../options/tables/amqp.js';
 import { patterns } from '../options/units.js';
-import { conflicts, isLoopback } from './address-rules.js';
+import { conflicts } from './address-rules.js';
 import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 import { checkWeb } from './web-listen.js';
@@ -37,8 +37,11 @@ export function checkListen(document: JsonDocument, root: Dictionary): Listening
     const [path, value] = typeof entry === 'string' ? [at, entry] : [[...at, 'address'], asDictionary(entry).address];
     const address = addressAt(document, path, value, 'listen');
     if (address === undefined) continue;
-    checkWeb(document, root, { at, address, entry: asDictionary(entry) });
-    warnIfUnauthenticated(document, root, at, address);
+    checkWeb(document, { at, address, entry: asDictionary(entry) });
+    const usesCurve = address.scheme === 'tcp' || address.scheme === 'ipc';
+    const isProtected = checkReach(document, root, { address, at }, usesCurve);
+    if (isProtected && !usesCurve && Object.hasOwn(root, 'curve') && !hasCredentials(root))
+      document.report(at, '"curve" does not protect WebSocket listeners: set "access" or "tokens"');
     const other = listening.find((one) => conflicts(one.address, address));
     if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
     listening.push({ address, at });
@@ -46,17 +49,22 @@ export function checkListen(document: JsonDocument, root: Dictionary): Listening
   return listening;
 }
 
-/**
- * Warns about a TCP listener that other machines can reach without authentication. For other kinds of listener this is
- * an error, but plain TCP stays allowed for backward compatibility.
- */
-function warnIfUnauthenticated(document: JsonDocument, root: Dictionary, at: Path, address: Address): void {
-  if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
-  if (asList(own(root, 'tokens')).length > 0 || ['access', 'curve'].some((key) => own(root, key) !== undefined)) return;
-  document.warn(
-    at,
-    'other machines can reach this address and get full access without authentication: set "access", "tokens" or "curve", or listen on 127.0.0.1',
-  );
+const hasCredentials = (root: Dictionary): boolean =>
+  asList(own(root, 'tokens')).length > 0 || own(root, 'access') !== undefined;
+
+const UNPROTECTED = {
+  credentials: `other machines can reach this address without authentication: set "access" or "tokens", as in "tokens": ["\${TRUNKLINE_TOKEN}"], or listen on 127.0.0.1`,
+  allowlist: `other machines can reach this address, and anyone who knows the public key could take over a connection: list the clients' keys, as in "allowedKeysFile": "allowed.keys" under "curve", or use wss://`,
+};
+
+/** Reports a listener that other machines can reach without proving who they are. Returns whether it is protected. */
+function checkReach(document: JsonDocument, root: Dictionary, { address, at }: Listening, usesCurve = false): boolean {
+  const curve = usesCurve ? own(root, 'curve') : undefined;
+  const keys =
+    curve === undefined ? undefined : { hasAllowlist: Object.hasOwn(asDictionary(curve), 'allowedKeysFile') };
+  const missing = missingProtection(address, hasCredentials(root), keys);
+  if (missing !== undefined) document.report(at, UNPROTECTED[missing]);
+  return missing === undefined;
 }
 
 export function checkHttp(document: JsonDocument, root: Dictionary, listening: Listening[]): void {
@@ -81,10 +89,7 @@ export function checkAmqp(document: JsonDocument, root: Dictionary, listening: L
   }
 }
 
-/**
- * Validates an HTTP or AMQP listen address. Without authentication every client has full access, so only loopback
- * addresses are allowed in that case.
- */
+/** Validates an HTTP or AMQP listen address. */
 function checkPort(document: JsonDocument, root: Dictionary, listening: Listening[], at: Path, value: unknown): void {
   if (typeof value !== 'string' || !new RegExp(patterns.hostAndPort).test(value)) return;
   const address = addressAt(document, at, `tcp://${value}`, 'listen');
@@ -92,10 +97,5 @@ function checkPort(document: JsonDocument, root: Dictionary, listening: Listenin
   const other = listening.find((one) => conflicts(one.address, address));
   if (other !== undefined) document.report(at, `this address is already used by ${document.placeOf(other.at)}`);
   listening.push({ address, at });
-  if (address.scheme !== 'tcp' || isLoopback(address.host)) return;
-  if (asList(own(root, 'tokens')).length > 0 || own(root, 'access') !== undefined) return;
-  document.report(
-    at,
-    'other machines can reach this address without authentication: set "access" or "tokens", or listen on 127.0.0.1',
-  );
+  checkReach(document, root, { address, at });
 }

@@ -1,7 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import type { Address } from '@trunkline/proto/internal';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
-import { isLoopback } from './address-rules.js';
 import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
@@ -17,7 +16,7 @@ interface WebEntry {
 }
 
 /** Reports missing options on WebSocket addresses, and WebSocket options on other addresses. */
-export function checkWeb(document: JsonDocument, root: Dictionary, { at, address, entry }: WebEntry): void {
+export function checkWeb(document: JsonDocument, { at, address, entry }: WebEntry): void {
   const { scheme } = address;
   const isWeb = scheme === 'ws' || scheme === 'wss';
   for (const name of ['certificateFile', 'keyFile']) {
@@ -37,15 +36,6 @@ export function checkWeb(document: JsonDocument, root: Dictionary, { at, address
         'must be an origin as browsers send it, such as "https://app.example.com"',
       );
     }
-  }
-  if (asList(root.tokens).length > 0 || Object.hasOwn(root, 'access')) return;
-  if (!isLoopback(address.host)) {
-    document.report(
-      at,
-      'other machines can reach this address and get full access without authentication: set "access" or "tokens"',
-    );
-  } else if (Object.hasOwn(root, 'curve')) {
-    document.report(at, '"curve" does not protect WebSocket listeners: set "access" or "tokens"');
   }
 }
 

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { parseAddress, TrunklineError } from '@trunkline/proto/internal';
-import { isLoopback } from '../config/address-rules.js';
+import { isLoopback, parseAddress, TrunklineError } from '@trunkline/proto/internal';
 import type { Configuration } from '../routing/configuration.js';
 import { keptListen } from '../routing/configuration-diff.js';
 import { isOpen } from '../routing/plan/clients.js';

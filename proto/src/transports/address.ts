@@ -88,6 +88,31 @@ export function isHostName(host: string): boolean {
   return host !== '*' && !isIPv6(host) && !/^[0-9.]+$/.test(host);
 }
 
+/**
+ * Whether a host is a loopback address, which only local processes can reach.
+ * @internal
+ */
+export function isLoopback(host: string): boolean {
+  const lower = host.toLowerCase();
+  return lower === 'localhost' || lower === '::1' || /^127\.[0-9.]+$/.test(lower);
+}
+
+/**
+ * Returns what a listener lacks before other machines may reach it, or undefined if it may open. CURVE needs an allowlist
+ * even with credentials, because libzmq lets any admitted client claim the routing ID of another.
+ * @param curve The CURVE settings, if they apply to this listener.
+ * @internal
+ */
+export function missingProtection(
+  address: Address,
+  hasCredentials: boolean,
+  curve?: { readonly hasAllowlist: boolean },
+): 'credentials' | 'allowlist' | undefined {
+  if (address.scheme === 'ipc' || isLoopback(address.host)) return undefined;
+  if (curve !== undefined) return curve.hasAllowlist ? undefined : 'allowlist';
+  return hasCredentials ? undefined : 'credentials';
+}
+
 function invalid(text: string, reason: string): TrunklineError {
   const shown = withoutCredentials(text);
   // The reason quotes a part of the address, and only the scheme is known to hold no secret.

@@ -189,6 +189,14 @@ test('a slow dispatcher applies backpressure to the command without dropping lin
   assert.ok(numbers.every((number, index) => number === index));
 });
 
+test('provide --bind names the flag that an address for other machines needs', async (context) => {
+  const command = trunkline(context, ['provide', '3001', '--bind', 'tcp://*:0', '--', 'echo'], {
+    env: { TRUNKLINE_TOKEN: '' },
+  });
+  assert.equal(await command.exited, 2);
+  assert.match(command.err, /anyone on the network .*--token/);
+});
+
 test(
   'provide --bind serves a connecting dispatcher, and several providers can serve one code',
   requires('sh', 'coreutils'),

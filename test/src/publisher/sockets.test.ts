@@ -7,6 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { type Session, SessionHost, TrunklineError, Type } from '@trunkline/proto/internal';
 import { nodeContext, openConnection } from '@trunkline/proto/internal/connect';
 import { ZmtpTransport } from '@trunkline/proto/internal/node';
+import { curveKeyPair } from '@trunkline/proto/zmq';
 import { bind, connect, type Provider } from '@trunkline/publisher';
 
 const LOOPBACK = 'tcp://127.0.0.1:*';
@@ -125,4 +126,12 @@ test('a closed provider does not keep the process alive', async () => {
   const [status] = await once(child, 'close');
   assert.deepEqual([status, output], [0, 'ABORTED\n']);
   await dispatcher.close();
+});
+
+test('bind refuses an address that other machines can reach without a token or an allowlist', async () => {
+  for (const address of ['tcp://*:0', 'tcp://[::]:0', 'ws://0.0.0.0:0'])
+    for (const options of [{}, { token: '' }])
+      await assert.rejects(bind(address, options), { code: 'OPTION_INVALID', message: /\{ token: SECRET \}/ });
+  const refusal = { code: 'OPTION_INVALID', message: /allowedKeys/ };
+  await assert.rejects(bind('tcp://*:0', { token: 'secret', curve: curveKeyPair() }), refusal);
 });

@@ -1,9 +1,8 @@
 // The findings about how clients connect and authenticate.
-import { parseAddress } from '@trunkline/proto/internal';
+import { isLoopback, parseAddress } from '@trunkline/proto/internal';
 import type { Path } from '../../options/json.js';
 import type { Configuration } from '../../routing/configuration.js';
 import { isOpen } from '../../routing/plan/clients.js';
-import { isLoopback } from '../address-rules.js';
 import type { Finding, ValidFile } from './finding.js';
 
 interface Listener {
@@ -21,7 +20,9 @@ export function listenersOf({ listen, http, amqp, curve }: Configuration): Liste
     const { scheme } = parseAddress(address, { listen: true });
     const isWeb = scheme === 'ws' || scheme === 'wss';
     const usesCurve = !isWeb && curve !== undefined;
-    const remedy = isWeb ? 'use a wss:// address with "certificateFile" and "keyFile"' : 'set "curve"';
+    const remedy = isWeb
+      ? 'use a wss:// address with "certificateFile" and "keyFile"'
+      : 'set "curve" with "allowedKeysFile"';
     return {
       listener: address,
       at: ['listen', index],

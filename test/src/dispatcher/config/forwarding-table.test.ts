@@ -99,13 +99,13 @@ test('diffTables lists added, removed and changed services, with the changed fie
 });
 
 test('reordering, reformatting or spelling out defaults does not count as a change', () => {
-  const one = parseText(`{"listen":["tcp://*:1","tcp://*:2"],
+  const one = parseText(`{"listen":["tcp://127.0.0.1:1","tcp://127.0.0.1:2"],
     "services":[{"code":1,"keep":{"ring":5},"limits":{"maxStreams":5,"maxParams":"1KiB"}},{"code":2}],
     "modules":{"onProbe":{"log":{"path":"x","options":{"a":1,"b":[1,{"c":2,"d":3}]}}}}}`);
   const other = parseText(`{"modules" : {"onProbe":{"log":{"options":{"b":[1,{"d":3,"c":2}],"a":1},"path":"./x"}}},
     "services":[{"code":2,"probeMisses":3},
       {"limits":{"maxParams":1024,"maxStreams":5},"keep":{"ring":5},"code":1}],
-    "listen":["tcp://*:2","tcp://*:1"], "log":{"level":"info"}, "drain":"20000ms"}`);
+    "listen":["tcp://127.0.0.1:2","tcp://127.0.0.1:1"], "log":{"level":"info"}, "drain":"20000ms"}`);
   const diff = diffConfigurations(one, other);
   assert.deepEqual(diff, { services: { added: [], removed: [], changed: [] }, live: [], restart: [], unchanged: true });
 });
@@ -148,7 +148,12 @@ test('diffConfigurations detects a change to any single setting', () => {
   const base = parse(minimal);
   const bytes = (value: unknown): Uint8Array =>
     new TextEncoder().encode(JSON.stringify({ ...minimal, ...(value as object) }));
-  for (const change of [{ drain: '6s' }, { tokens: ['x'] }, { listen: ['tcp://*:1'] }, { services: [{ code: 9 }] }]) {
+  for (const change of [
+    { drain: '6s' },
+    { tokens: ['x'] },
+    { listen: ['tcp://127.0.0.1:1'] },
+    { services: [{ code: 9 }] },
+  ]) {
     const { configuration } = parseConfiguration(bytes(change), { baseDirectory: '/' });
     assert.equal(diffConfigurations(base, configuration).unchanged, false, JSON.stringify(change));
   }

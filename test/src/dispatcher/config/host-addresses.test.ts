@@ -7,15 +7,18 @@ import { configure } from '../../support/memory-dispatcher.js';
 
 for (const host of ['127.0.0.1', '[::1]', 'localhost', '*']) {
   test(`tcp://${host} works for a dispatcher, a static provider and clients`, async (t) => {
-    const provider = await bind(`tcp://${host}:0`, quiet);
+    const options = { ...quiet, token: 'secret' };
+    const provider = await bind(`tcp://${host}:0`, options);
     const dial = (address: string) => address.replace('*', '127.0.0.1');
     provider.provide(100, () => 'answer');
     const local = await InProcessDaemon.start(t, [{ code: 100, providers: [dial(provider.address!)] }], {
       listen: [`tcp://${host}:0`],
+      token: options.token,
+      tokens: [options.token],
     });
-    const client = await connect(dial(local.address), quiet);
+    const client = await connect(dial(local.address), options);
     assert.equal((await client.request(100)).text(), 'answer');
-    const dialled = await connectProvider(dial(local.address), quiet);
+    const dialled = await connectProvider(dial(local.address), options);
     await Promise.all([dialled.close(), client.close(), provider.close()]);
   });
 }

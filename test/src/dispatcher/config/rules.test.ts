@@ -190,7 +190,7 @@ test('handlers must be built in or configured, and "block" is allowed only if li
 });
 
 test('listen addresses must be valid and distinct', () => {
-  const listen = (...addresses: string[]): string[] => linesOf({ ...minimal, listen: addresses });
+  const listen = (...addresses: string[]): string[] => linesOf({ ...minimal, listen: addresses, tokens: ['secret'] });
   const good = ['tcp://*:7400', 'tcp://0.0.0.0:7401', 'tcp://[::1]:7402', 'tcp://localhost:7403', 'ipc:///tmp/x.sock'];
   assert.deepEqual(listen(...good, 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:*'), []);
   for (const bad of [
@@ -228,7 +228,7 @@ test('listen addresses must be valid and distinct', () => {
 
 test('provider addresses must be connectable and must not point to the dispatcher itself', () => {
   const dial = (address: unknown, listen = ['tcp://*:7400', 'ipc:///tmp/d.sock']): string[] =>
-    linesOf({ listen, services: [{ code: 1, providers: [address] }] });
+    linesOf({ listen, tokens: ['secret'], services: [{ code: 1, providers: [address] }] });
   assert.deepEqual(dial('tcp://127.0.0.1:7501'), []);
   assert.deepEqual(dial('tcp://10.0.0.9:7400'), []);
   for (const bad of ['tcp://*:7501', 'tcp://127.0.0.1:0', 'tcp://127.0.0.1:*']) {

@@ -31,7 +31,7 @@ test('rejects invalid UTF-8 with the position of the bad byte', () => {
 test('rejects invalid JSON with line and column', () => {
   const place = (text: string): string[] =>
     problemsOfText(text).map(({ line, column, message }) => `${line}:${column} ${message}`);
-  const withServices = (text: string): string => `{"listen": ["tcp://*:1"],\n "services": ${text}}`;
+  const withServices = (text: string): string => `{"listen": ["ipc:///t1"],\n "services": ${text}}`;
   expectLines(place(withServices('[{"code": 0x64}]')), [/^2:24 "0x64" is not a JSON value/]);
   expectLines(place(withServices('[{"code": 1},,{"code": 2}]')), ['2:27 two commas in a row']);
   expectLines(place(withServices('[{"code": 1}, /* none */ ,]')), ['2:39 two commas in a row']);
@@ -61,18 +61,18 @@ test('rejects invalid JSON with line and column', () => {
 test('accepts comments and trailing commas with any line ending', () => {
   const text = `// services of "the plant" {
   {
-    "listen": ["tcp://*:1",], // everywhere
+    "listen": ["ipc:///t1",], // everywhere
     /* later: { "code": 9 },
        "services": [] */
     "services": [{ "code": 1, "name": "a // b /* c */", }, /**/],
   } // the end`;
-  const plain = { listen: ['tcp://*:1'], services: [{ code: 1, name: 'a // b /* c */' }] };
+  const plain = { listen: ['ipc:///t1'], services: [{ code: 1, name: 'a // b /* c */' }] };
   for (const end of ['\n', '\r\n', '\r']) assert.deepEqual(parseText(text.replaceAll('\n', end)), parse(plain));
 });
 
 test('reports correct positions in a file with comments, and rejects a file with only comments', () => {
   const text = `{ // one
-    "listen": ["tcp://*:1"], /* two
+    "listen": ["ipc:///t1"], /* two
     */ "services": [{ "code": 0x1 /* three */, "name": "a", /* four */ "name": "b" }], // five
   }`;
   assert.deepEqual(
@@ -96,7 +96,7 @@ test('does not count brackets inside strings as nesting', () => {
 });
 
 test('treats __proto__ and toString as ordinary keys', () => {
-  expectLines(linesOfText('{"listen":["tcp://*:1"],"services":[],"__proto__":{"listen":1},"toString":1}'), [
+  expectLines(linesOfText('{"listen":["ipc:///t1"],"services":[],"__proto__":{"listen":1},"toString":1}'), [
     '$.__proto__: unknown key',
     '$.toString: unknown key',
   ]);

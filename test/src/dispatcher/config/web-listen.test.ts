@@ -3,6 +3,7 @@ import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { checkFiles, diffConfigurations, formatChecks, readConfiguration } from '@trunkline/dispatcher/internal';
+import { curveKeyPair } from '@trunkline/proto/zmq';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { expectLines, linesOf, minimal, parse } from './helpers.js';
 
@@ -83,18 +84,33 @@ test('reads and validates certificates relative to the configuration, and renews
   ]);
 });
 
-test('warns about an unauthenticated TCP listener that other machines can reach', async (t) => {
-  const warned = async (more: object) => {
-    const file = join(temporaryFolder(t), 'trunkline.json');
+test('a TCP listener that other machines can reach requires credentials, or an allowlist with CURVE', async (t) => {
+  const folder = temporaryFolder(t);
+  const { publicKey, secretKey } = curveKeyPair();
+  writeFileSync(join(folder, 'public'), publicKey);
+  writeFileSync(join(folder, 'secret'), secretKey, { mode: 0o600 });
+  const linesWith = async (more: object) => {
+    const file = join(folder, 'trunkline.json');
     writeFileSync(file, JSON.stringify({ ...minimal, ...more }));
     const checked = await checkFiles([file]);
-    assert.deepEqual(checked[0]!.problems, []);
-    return formatChecks(checked).map((line) => line.replace(file, 'FILE'));
+    assert.equal(checked[0]!.problems.length, formatChecks(checked).length, 'each line is an error');
+    return formatChecks(checked);
   };
-  assert.deepEqual(await warned({ listen: ['tcp://127.0.0.1:7400', 'tcp://*:7401'] }), [
-    'FILE:1:35: $.listen[1]: warning: other machines can reach this address and get full access without authentication: set "access", "tokens" or "curve", or listen on 127.0.0.1',
-  ]);
-  for (const fine of [{ listen: ['tcp://localhost:1', 'ipc:///run/x'] }, { listen: ['tcp://*:1'], tokens: ['a'] }]) {
-    assert.deepEqual(await warned(fine), []);
+  const curve = { publicKeyFile: 'public', secretKeyFile: 'secret' };
+  for (const host of ['*', '0.0.0.0', '[::]', '192.0.2.1', 'bus.example']) {
+    const listen = ['tcp://127.0.0.1:7400', `tcp://${host}:7401`];
+    expectLines(await linesWith({ listen, tokens: [] }), [
+      /listen\[1\]: other machines .*"tokens": \["\$\{TRUNKLINE_TOKEN\}"\]/,
+    ]);
+    for (const tokens of [[], ['a']])
+      expectLines(await linesWith({ listen, curve, tokens }), [/listen\[1\]: other machines .*"allowedKeysFile"/]);
+    for (const fine of [
+      { tokens: ['a'] },
+      { access: { roles: { visitor: { subscribe: 'all' } }, anonymous: 'visitor' } },
+      { curve: { ...curve, allowedKeysFile: 'public' } },
+    ])
+      assert.deepEqual(await linesWith({ listen, ...fine }), []);
   }
+  for (const more of [{}, { curve }])
+    assert.deepEqual(await linesWith({ listen: ['tcp://localhost:1', 'ipc:///run/x'], ...more }), []);
 });

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { workloadsOf } from '../workloads/index.js';
 import { App } from './app.js';
 import { attempt, record, served } from './record.js';
-import { PORTS, type Role } from './settings.js';
+import { PORTS, type Role, TOKEN } from './settings.js';
 
 const VISITOR = { everyMs: 3000, stayMs: 18_000, patienceMs: 150_000 };
 
@@ -57,7 +57,7 @@ const ROLES: Record<Role, () => Promise<unknown>> = {
     for (const each of workloads) each.provider?.(provider, app);
   },
   async bound() {
-    const provider = await app.publisherSdk.bind(`tcp://*:${PORTS.bound}`);
+    const provider = await app.publisherSdk.bind(`tcp://*:${PORTS.bound}`, { token: TOKEN });
     app.onStop.push(() => provider.stop());
     for (const each of workloads) each.bound?.(provider);
   },
