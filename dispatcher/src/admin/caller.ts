@@ -6,7 +6,7 @@ import { type AccessRole, type Actor, FULL_ROLE, type Right } from '../access/ro
 /** The reasons for which a caller has no admin rights. */
 const BARS = {
   noAdminToken:
-    'admin requests over HTTP and WebSocket need the token from the console link that the dispatcher printed: send it as the token, or as the password of "guest"',
+    'admin requests over HTTP and WebSocket need the admin token, which is in the console link that the dispatcher printed and in its file admin-token: send it as the token, or as the password of "guest"',
   proxied:
     'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token',
   localOnly: 'a user with "localOnly" can log in only over AMQP: use another user, or a token',

@@ -114,7 +114,7 @@ test("a contract's hooks", requires('chromium'), async (t) => {
     await page.run(`show('typed', {}, 'Typed', 'Plain')`);
     await shows('typed 7 8,plain 7 true');
     await provider.publish(4, 'job');
-    assert.equal(await page.run('client.queues.list().then(([queue]) => queue.code)'), 4);
+    assert.equal(await page.run('client.queues.list().catch(({ code }) => code)'), 'FORBIDDEN');
     const consumed = `new Promise((resolve) => client.consume(4, { group: 'page' }, (job) => resolve(job.text())))`;
     assert.equal(await page.run(consumed), 'job');
     await page.run('client.send(128, 1)');

@@ -3,13 +3,17 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
+import { encodeParams, payload, type SessionEvents, SessionHost, Type } from '@trunkline/proto/internal';
 import { connect as connectPublisher } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { views } from '../../../../dispatcher/dist/admin/index.js';
 import { adminTokenAt } from '../../support/admin-token.js';
 import { logOf, startDaemon, temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
+import { MemoryDispatcher } from '../../support/memory-dispatcher.js';
+import { startNginx } from '../../support/nginx.js';
 import { freePort } from '../../support/process-system.js';
+import { requires } from '../../support/requirements.js';
 
 const QUEUE = 4001;
 const services = [{ code: QUEUE, name: 'jobs', kind: 'queue', storage: 'memory' }];
@@ -151,4 +155,37 @@ test('the admin rights of the anonymous role do not depend on a proxy', async (t
   const { status } = await start(t, { access: { roles: { visitor: { admin: ['metrics'] } }, anonymous: 'visitor' } });
   for (const headers of [{}, { via: '1.1 proxy' }])
     assert.deepEqual([await status('/metrics', headers), await status('/api/queues', headers)], [200, 403]);
+});
+
+test('a visitor cannot purge a queue through nginx with only proxy_pass', requires('nginx'), async (t) => {
+  const { url } = await start(t);
+  const port = await freePort();
+  // This HTTP version is the default since nginx 1.29.7.
+  const server = `server { listen 8080; location / { proxy_pass ${url}; proxy_http_version 1.1; } }`;
+  await startNginx(t, temporaryFolder(t), port, server);
+  const headers = { 'content-type': 'application/json' };
+  const body = JSON.stringify({ do: 'purge', code: QUEUE });
+  const response = await fetch(`http://127.0.0.1:${port}/api/do`, { method: 'POST', headers, body });
+  assert.equal(response.status, 401);
+  assert.match(await response.text(), /console link/);
+});
+
+test('a static provider has no admin rights', async () => {
+  const address = 'tcp://127.0.0.1:7501';
+  const core = await MemoryDispatcher.start([{ code: 1, providers: [address] }], { tokens: ['secret'] });
+  const { runtime, network } = core;
+  const refusals: string[] = [];
+  const ask = payload.request.encode({ request: 1, params: encodeParams({ show: 'sessions' }) });
+  const events: SessionEvents = {
+    onOpen: (session) => session.send({ type: Type.REQUEST, code: 0 }, ask),
+    onControl(session, type, batch, at) {
+      if (type === Type.REFUSED) refusals.push(session.decode(payload.refused, batch, at)!.code);
+    },
+    onData: () => assert.fail('the provider has received a view'),
+    onCredit() {},
+    onClosed() {},
+  };
+  await network.listen(address, new SessionHost({ context: runtime.context({}), events, maxSessions: 1 }));
+  await core.advance(5000);
+  assert.deepEqual(refusals, ['FORBIDDEN']);
 });

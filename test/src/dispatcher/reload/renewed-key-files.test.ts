@@ -10,6 +10,7 @@ import { type TestContext, test } from 'node:test';
 import { connect } from 'node:tls';
 import { SignJWT } from 'jose';
 import { WebSocket } from 'ws';
+import { adminHeaders } from '../../support/admin-token.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { repository } from '../../support/command.js';
 import { InProcessDaemon } from '../../support/in-process-daemon.js';
@@ -31,8 +32,10 @@ async function start(t: TestContext, path: string, more: object = {}) {
   const { httpAddress, amqpAddresses } = local.dispatcher;
   const subjects = async () =>
     (await Promise.all([local.address, httpAddress!, amqpAddresses[1]!].map(subjectAt))).join();
-  const request = async (url: string, headers = {}) =>
-    ((await once(get(httpAddress + url, { ...trusting, headers }), 'response')) as [IncomingMessage])[0];
+  const request = async (url: string, headers: object = adminHeaders(httpAddress!)) =>
+    (
+      (await once(get(httpAddress + url, { ...trusting, headers: { ...headers } }), 'response')) as [IncomingMessage]
+    )[0];
   const warnings = () => local.logged.flatMap(({ problems = [] }) => problems as string[]).join('\n');
   return { local, subjects, request, warnings };
 }

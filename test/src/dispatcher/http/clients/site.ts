@@ -78,7 +78,9 @@ export class Site {
   }
 
   async get(path: string, headers: Headers = {}) {
-    const { response, text } = await (await this.open(path, { ...adminHeaders(this.url), ...headers })).closed();
+    const { response, text } = await (
+      await this.open(path, { ...adminHeaders(this.local.daemon.httpAddress!), ...headers })
+    ).closed();
     return { status: response.statusCode, headers: response.headers, text };
   }
 
