@@ -1,5 +1,5 @@
 # Build from the root of the repository: docker build -f deploy/Dockerfile -t trunkline .
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /build
 COPY . .
 # To report the commit, add: --build-arg TRUNKLINE_COMMIT=$(git rev-parse --short=12 HEAD)
@@ -8,7 +8,7 @@ RUN npm ci --ignore-scripts && npm run build:packages && npm pack --ignore-scrip
 WORKDIR /opt/trunkline
 RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /build/trunkline-*.tgz
 
-FROM node:24-slim
+FROM node:26-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/trunkline/node_modules /opt/trunkline/node_modules
 COPY deploy/trunkline.json /etc/trunkline/trunkline.json

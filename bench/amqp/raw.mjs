@@ -91,10 +91,7 @@ export class RawAmqp {
     const confirms = new Confirms();
     let left = count;
     let sent = 0;
-    let end;
-    const ended = new Promise((resolve) => {
-      end = resolve;
-    });
+    const { promise: ended, resolve: end } = Promise.withResolvers();
     const fill = () => {
       while (left > 0 && sent - confirms.count + atOnce <= inFlight) {
         const next = Math.min(atOnce, left);

@@ -1,14 +1,19 @@
 // Entry point of every client process: `node worker.mjs ROLE [CHECKOUT]`. Calls the functions of one role on request, and
 // exits with the benchmark.
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const [name, root] = process.argv.slice(2);
-// Both builds of a comparison use the hooks, because registering them changes a client's speed by up to a fifth.
+// Loads the SDKs of another checkout. Both builds of a comparison use the hook, because registering one can change
+// a client's speed.
 if (root) {
-  register('./checkout-hooks.mjs', import.meta.url, {
-    data: { parentURL: pathToFileURL(join(root, 'package.json')).href },
+  const parentURL = pathToFileURL(join(root, 'package.json')).href;
+  registerHooks({
+    resolve(specifier, context, next) {
+      const isOwnImport = specifier.startsWith('@trunkline/') && context.parentURL?.includes('/bench/');
+      return next(specifier, isOwnImport ? { ...context, parentURL } : context);
+    },
   });
 }
 const role = Promise.all([import(`../roles/${name}.mjs`), import('@trunkline/subscriber')]).then(([functions, sdk]) => {

@@ -10,7 +10,7 @@ export default {
   async connect(url) {
     const [tcp, ws] = url.split(' ');
     const { wsconnect } = await import('@nats-io/transport-node');
-    // The NATS client needs a global WebSocket, which Node.js has only from version 22.
+    // The NATS client uses the global WebSocket. Trunkline's clients use `ws`, so it gets the same library.
     const { WebSocket } = await import('ws');
     globalThis.WebSocket = WebSocket;
     const sending = await nats.connect(tcp);

@@ -29,16 +29,12 @@ export class Watch {
   over = false;
   private readonly timeout: number | undefined;
   private timeoutTimer: NodeJS.Timeout | undefined;
-  private readonly finished: Promise<number>;
-  private resolve: (exit: number) => void = () => {};
+  private readonly finished = Promise.withResolvers<number>();
 
   constructor(input: Input, name: string) {
     this.output = new MessageOutput(input);
     this.maxMessages = input.integer('count', 1) ?? Number.POSITIVE_INFINITY;
     this.timeout = input.duration('timeout');
-    this.finished = new Promise((resolve) => {
-      this.resolve = resolve;
-    });
     this.client = openClient(input, name);
   }
 
@@ -60,7 +56,7 @@ export class Watch {
     this.startTimeout();
     try {
       begin();
-      return await this.finished;
+      return await this.finished.promise;
     } finally {
       this.over = true;
       clearTimeout(unanswered);
@@ -73,7 +69,7 @@ export class Watch {
 
   finish(exit: number): void {
     this.over = true;
-    this.resolve(exit);
+    this.finished.resolve(exit);
   }
 
   /** Starts or restarts the `--timeout` timer for a response or a reconnection. */

@@ -21,10 +21,7 @@ const NEEDS_LOADER: readonly unknown[] = [
 /** Returns the URL of the API of the `tsx` that the module's project has installed, if any. */
 function findTsx(path: string): string | undefined {
   try {
-    // `require` would resolve to the CommonJS build of the API, which cannot register its hooks on Node.js 20.
-    const require = createRequire(path);
-    const manifest = require.resolve('tsx/package.json');
-    return new URL(require(manifest).exports['./esm/api'].import.default, pathToFileURL(manifest)).href;
+    return pathToFileURL(createRequire(path).resolve('tsx/esm/api')).href;
   } catch {
     return undefined;
   }

@@ -51,8 +51,7 @@ export class ForwardedConnections {
   }
 
   private drain(connection: AmqpConnection, node: string): void {
-    const drain = this.stoppingNodes.get(node) ?? new AmqpDrain(this.queues, 'node');
-    this.stoppingNodes.set(node, drain);
+    const drain = this.stoppingNodes.getOrInsertComputed(node, () => new AmqpDrain(this.queues, 'node'));
     connection.drain(drain);
     if (!this.timer.active) this.queues.timers.start(this.timer, POLL_MS);
   }

@@ -4,7 +4,7 @@ import type { JsonDocument } from './document.js';
 
 /** Returns the memory of the container or the machine, in bytes. */
 export function availableMemory(): number {
-  // Without a container limit, `constrainedMemory` returns 0, undefined or 2^64, depending on the Node.js version.
+  // Without a container limit, `constrainedMemory` returns 0 or 2^64.
   return Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem());
 }
 

@@ -7,20 +7,17 @@ import type { MemoryProbe } from '../memory/meter.js';
 const DEFAULT_SHARE = 0.7;
 /** Estimated size of the executable, the thread stacks and SQLite's cache, which V8's statistics do not include. */
 const NATIVE_BYTES = 64 * 1024 * 1024;
-/** From Node.js 24 on, V8 counts resizable buffers as external memory. */
-const EXTERNAL_INCLUDES_PAGES = Number.parseInt(process.versions.node, 10) >= 24;
 
 /** Measures this process. Resident size is unsuitable, because the allocator keeps freed memory for reuse. */
 export function processMemory(): MemoryProbe {
   return {
     defaultLimit: Math.floor(availableMemory() * DEFAULT_SHARE),
-    used(limit, { capacity, releasable }) {
+    used(limit, { releasable }) {
       const statistics = getHeapStatistics();
       const { total_physical_size: heap, external_memory: external } = statistics;
       // V8 ends the process when the heap is full, so a nearly full heap counts as a nearly full budget.
       const heapShare = statistics.used_heap_size / statistics.heap_size_limit;
-      const pages = EXTERNAL_INCLUDES_PAGES ? -releasable : capacity;
-      return Math.max(NATIVE_BYTES + heap + external + pages, heapShare > 0.5 ? heapShare * limit : 0);
+      return Math.max(NATIVE_BYTES + heap + external - releasable, heapShare > 0.5 ? heapShare * limit : 0);
     },
     resident: () => process.memoryUsage.rss(),
     collectGarbage: collectAll,

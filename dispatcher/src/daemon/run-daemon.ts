@@ -47,10 +47,7 @@ export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> 
   logWarnings(log);
   const starting = Daemon.start({ ...options, log, ...(output === undefined ? {} : { output }) });
   let stoppedBy: NodeJS.Signals | undefined;
-  let finish = () => {};
-  const done = new Promise<void>((resolve) => {
-    finish = resolve;
-  });
+  const { promise: done, resolve: finish } = Promise.withResolvers<unknown>();
   // Ignore a startup failure here, because the `await` below reports it to the caller.
   const once = (act: (started: Daemon) => void) => void starting.then(act, () => {});
   let deadline: NodeJS.Timeout | undefined;

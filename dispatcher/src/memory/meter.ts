@@ -30,7 +30,7 @@ export interface MemoryProbe {
   /** The limit in bytes that applies if the configuration has none. */
   readonly defaultLimit: number;
   /** Returns the bytes in use, including garbage that has not been collected. */
-  used(limit: number, pages: { readonly capacity: number; readonly releasable: number }): number;
+  used(limit: number, pages: { readonly releasable: number }): number;
   /** Returns the resident size of the process in bytes, which includes freed memory that the allocator keeps. */
   resident(): number;
   collectGarbage(): void;

@@ -6,12 +6,8 @@ const SLABS_PER_SLICE = 6;
 /** Delay before unused slabs are returned to the operating system, in milliseconds. Meanwhile they can be reused. */
 const RELEASE_DELAY = 200;
 
-/** Node.js 20 has resizable buffers, but the TypeScript library for its language version does not declare them. */
-type ResizableBuffer = ArrayBuffer & { resize(bytes: number): void };
-const Resizable = ArrayBuffer as unknown as new (bytes: number, options: { maxByteLength: number }) => ResizableBuffer;
-
 /** Allocates memory pages from the operating system. `resize(0)` returns them immediately. */
-const allocatePages = (bytes: number): ResizableBuffer => new Resizable(bytes, { maxByteLength: bytes });
+const allocatePages = (bytes: number): ArrayBuffer => new ArrayBuffer(bytes, { maxByteLength: bytes });
 
 /** The location of stored bytes within a slab of memory. The location changes when the slab is compacted. */
 export interface PageBlock {
@@ -27,7 +23,7 @@ class Slab {
   written = 0;
   live = 0;
 
-  constructor(readonly buffer: ResizableBuffer) {
+  constructor(readonly buffer: ArrayBuffer) {
     this.bytes = new Uint8Array(buffer, 0, buffer.byteLength);
   }
 }
@@ -38,8 +34,6 @@ class Slab {
  * resizable buffers slow down the code that reads them.
  */
 export class PageArena {
-  /** Total size of the slabs in use, in bytes. */
-  capacity = 0;
   private current: Slab | undefined = undefined;
   /** Slabs that are more than half freed. Compacting them keeps a few old messages from holding much memory. */
   private readonly sparse = new Set<Slab>();
@@ -97,7 +91,6 @@ export class PageArena {
   }
 
   private allocate(bytes: number): Slab {
-    this.capacity += bytes;
     const canReuse = bytes === SLAB_BYTES && this.unused.at(-1)?.bytes.length === bytes;
     return canReuse ? this.unused.pop()! : new Slab(allocatePages(bytes));
   }
@@ -113,7 +106,6 @@ export class PageArena {
     if (slab === this.current) this.current = undefined;
     this.sparse.delete(slab);
     this.account.add(-slab.written);
-    this.capacity -= slab.bytes.length;
     slab.written = 0;
     slab.live = 0;
     slab.blocks = [];

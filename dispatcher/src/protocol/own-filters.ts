@@ -39,8 +39,7 @@ class OwnFilters {
 const known = new WeakMap<Peer, OwnFilters>();
 
 export function ownFiltersOf(peer: Peer): OwnFilters {
-  const filters = known.get(peer) ?? new OwnFilters(peer);
-  known.set(peer, filters);
+  const filters = known.getOrInsertComputed(peer, () => new OwnFilters(peer));
   return filters;
 }
 

@@ -85,9 +85,7 @@ export function decodeJson<T>(bytes: Uint8Array): T {
 }
 
 function checksum(bytes: Uint8Array, previousSum: number): number {
-  const head = crc32(bytes.subarray(0, SUM_AT), previousSum);
-  // Some versions of Node.js return 0 instead of the running checksum for an empty view.
-  return bytes.length === HEADER_BYTES ? head : crc32(bytes.subarray(HEADER_BYTES), head);
+  return crc32(bytes.subarray(HEADER_BYTES), crc32(bytes.subarray(0, SUM_AT), previousSum));
 }
 
 /** Encodes the entry that follows a position. */

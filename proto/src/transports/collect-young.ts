@@ -146,8 +146,7 @@ function collectNow(options?: { type: 'minor' }): Memory {
   // and buffers that they free in the background would still be measured as used.
   setFlagsFromString('--no-parallel-scavenge');
   setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  // Call `gc` without arguments for a full collection. With an explicit `undefined`, Node.js 24 and 26 run only a minor
-  // collection.
+  // Call `gc` without arguments for a full collection. With an explicit `undefined`, it runs only a minor one.
   if (options === undefined) collect();
   else collect(options);
   setFlagsFromString('--parallel-scavenge');

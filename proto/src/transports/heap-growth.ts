@@ -88,11 +88,10 @@ export function updateYoungGrowth(capacity: number): void {
  */
 export function withCompaction(collect: () => void): void {
   // V8 cannot report a flag's value, so the user's own could not be restored.
-  const mayChange = !/max.semi.space.size|optimize.for.size/.test(`${process.execArgv} ${process.env.NODE_OPTIONS}`);
+  const mayChange = !/optimize.for.size/.test(`${process.execArgv} ${process.env.NODE_OPTIONS}`);
   if (mayChange) setFlagsFromString('--optimize-for-size');
   collect();
-  // In Node.js 20, the flag also limits the young generation of every later worker thread.
-  if (mayChange) setFlagsFromString('--no-optimize-for-size --max-semi-space-size=0');
+  if (mayChange) setFlagsFromString('--no-optimize-for-size');
 }
 
 function setFlag(name: keyof typeof flags, value: number): void {

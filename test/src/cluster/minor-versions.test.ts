@@ -10,12 +10,9 @@ const moduleOf = (source: string) => `data:text/javascript,${encodeURIComponent(
 /** Returns the Node.js options that make a process report another version. */
 function reporting(version: string): string[] {
   const source = JSON.stringify(`export const PRODUCT_VERSION = '${version}';`);
-  const hooks = `export const load = (url, context, next) =>
+  const hooks = `const load = (url, context, next) =>
     url.endsWith('/generated/version.js') ? { format: 'module', source: ${source}, shortCircuit: true } : next(url, context);`;
-  return [
-    '--import',
-    moduleOf(`import { register } from 'node:module'; register(${JSON.stringify(moduleOf(hooks))});`),
-  ];
+  return ['--import', moduleOf(`import { registerHooks } from 'node:module'; ${hooks} registerHooks({ load });`)];
 }
 
 test(

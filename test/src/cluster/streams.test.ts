@@ -54,10 +54,7 @@ test('service options apply on nodes that do not own the stream', requires('nats
   await t.test('a blocking subscriber loses nothing and does not slow down other providers', async () => {
     const own = await system.node('a').provider({ 3: {} });
     await provider.kill();
-    let release = () => {};
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
     clients[1]!.on('slow', () => {});
     const subscription = clients[1]!.subscribe(3, { params: 'all', overflow: 'block' }, () => released);
     const seen = watch(subscription);

@@ -18,8 +18,8 @@ const longRunning: Readonly<Record<string, RegExp>> = {
   curl: /"body":\{"city":"Oslo",.*\n/,
   'node watch.mjs': /Oslo [\d.]+\n/,
   'npx trunkline dispatcher --config dispatcher.json': /dispatcher started/,
-  'npx tsx provide.ts': /^/,
-  'npx tsx subscribe.ts': /(ACME \d+\.\d\d\n){3}/,
+  'node provide.ts': /^/,
+  'node subscribe.ts': /(ACME \d+\.\d\d\n){3}/,
   'npx trunkline dispatcher': /dispatcher started/,
 };
 

@@ -25,10 +25,7 @@ async function flooded(consume: boolean) {
   });
   const client = system.client();
   const got: string[] = [];
-  let release = () => {};
-  const gate = new Promise<void>((resolve) => {
-    release = resolve;
-  });
+  const { promise: gate, resolve: release } = Promise.withResolvers<void>();
   client.subscribe(100, {}, (message) => {
     got.push(message.key);
     return consume ? undefined : gate;

@@ -145,8 +145,7 @@ const relayable: Cases = {
 const direct: Cases = {
   async 'a command runs once per key, and its outcome is unknown without an answer'({ subscriber, provider, client }) {
     const keys: unknown[] = [];
-    let release = () => {};
-    const held = new Promise<void>((resolve) => (release = resolve));
+    const { promise: held, resolve: release } = Promise.withResolvers<void>();
     provider.provideCall(COMMAND, ({ execution }) => (keys.push(execution) > 1 ? held : 'placed'));
     const send = (execution: string) => subscriber.command(client, COMMAND, { execution });
     assert.deepEqual([(await send('a')).text(), (await send('a')).text()], ['placed', 'placed']);

@@ -94,10 +94,7 @@ test('with confirmAfter "log", the copy merges commits that follow each other, a
   const log = new MemoryLog(1024, 2 ** 30);
   let transactions = 0;
   const location = new MemoryDisk().location(async () => void transactions++);
-  let close = () => {};
-  const closed = new Promise<void>((resolve) => {
-    close = resolve;
-  });
+  const { promise: closed, resolve: close } = Promise.withResolvers<void>();
   // Only the interval between two transactions is this short.
   const pause = (ms: number) => (ms === 20 ? closed : sleep(ms / 100));
   const replica = startReplica(log.client(), location, { confirmAfter: 'log', pause });

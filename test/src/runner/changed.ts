@@ -60,7 +60,7 @@ class TestSources {
   usersOf(changed: string): string[] {
     // Most other files are read by their path, and a fixture by that of its folder.
     const name = /^test\/(fixtures\/[^/]+)/.exec(changed)?.[1] ?? changed;
-    const mention = new RegExp(`${name.includes('/') ? '' : "'"}${name.replaceAll(/\W/g, '\\$&')}`);
+    const mention = new RegExp(`${name.includes('/') ? '' : "'"}${RegExp.escape(name)}`);
     const readers = [...this.texts].filter(([file, text]) => !file.startsWith(`${TESTS}runner/`) && mention.test(text));
     const users = new Set([changed, ...readers.map(([file]) => file)]);
     for (const file of users) {

@@ -97,10 +97,7 @@ test('external runners pass a refresh token on through their dispatcher', async 
 });
 
 test('a node that stops during a token request hands the new token over', requires('nats-server'), async (t) => {
-  let answer = () => {};
-  const held = new Promise<void>((resolve) => {
-    answer = resolve;
-  });
+  const { promise: held, resolve: answer } = Promise.withResolvers<void>();
   const authority = await startMockAuthority(t, () => held);
   const rotation = await Rotation.start(t, authority);
   await using nats = await NatsServer.start();

@@ -192,7 +192,7 @@ test('malformed and oversized messages do not stop the source', async (t) => {
   const { feed, watch, hasTopics } = await startFeed(t, { maxBody: '100KiB' });
   const seen = watch('A');
   await hasTopics('A');
-  // Node.js 26 encodes any depth, but keeping a number as written takes the source's own encoder.
+  // Node.js encodes any depth, but keeping a number as written takes the source's own encoder.
   const deep = `{"channel":"ticker","data":[{"symbol":"A","t":${'['.repeat(40_000)}1.0${']'.repeat(40_000)}}]}`;
   for (const text of ['pong', 'null', '{"channel":"ticker","data":7}', deep]) feed.send(text);
   feed.update();

@@ -345,10 +345,7 @@ test('a kicked client reports the reason and rejects calls with CLOSED, and a ne
 test('close waits for the transport, even after the peer has ended the session permanently', async () => {
   const { dispatcher, world, network } = await setUp();
   let disposed = false;
-  let dispose = () => {};
-  const disposing = new Promise<void>((resolve) => {
-    dispose = resolve;
-  });
+  const { promise: disposing, resolve: dispose } = Promise.withResolvers<void>();
   const connection = new Connection({
     context: world.context(),
     transport: network,

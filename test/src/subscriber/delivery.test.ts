@@ -7,10 +7,7 @@ import { type Setup, setUp } from './fake-dispatcher.js';
 
 /** Returns a promise that the test resolves by calling `open`. */
 function gate(): { promise: Promise<void>; open: () => void } {
-  let open = () => {};
-  const promise = new Promise<void>((resolve) => {
-    open = resolve;
-  });
+  const { promise, resolve: open } = Promise.withResolvers<void>();
   return { promise, open };
 }
 

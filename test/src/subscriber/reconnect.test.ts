@@ -261,10 +261,7 @@ test('a disconnect listener may close other subscriptions', async () => {
 
 test('still delivers the messages that were buffered when the session was lost', async () => {
   const { client, dispatcher, world, reconnect } = await setUp();
-  let open = () => {};
-  const stuck = new Promise<void>((resolve) => {
-    open = resolve;
-  });
+  const { promise: stuck, resolve: open } = Promise.withResolvers<void>();
   const seen: number[] = [];
   client.subscribe(100, {}, async ({ sequence }) => {
     seen.push(sequence);

@@ -139,10 +139,7 @@ test('several stuck subscriptions block no other and share one buffer limit in t
 
 test('a recovered subscription gets its backlog in order, with exact gaps for dropped responses', async () => {
   const feed = await Feed.start();
-  let open = () => {};
-  const gate = new Promise<void>((resolve) => {
-    open = resolve;
-  });
+  const { promise: gate, resolve: open } = Promise.withResolvers<void>();
   const got: number[] = [];
   const subscription = feed.client.subscribe(100, {}, async (message) => {
     got.push(numberOf(message));
@@ -166,10 +163,7 @@ test('a recovered subscription gets its backlog in order, with exact gaps for dr
 
 test('a stuck subscription does not block identical ones, and resumes where it stopped', async () => {
   const feed = await Feed.start();
-  let open = () => {};
-  const gate = new Promise<void>((resolve) => {
-    open = resolve;
-  });
+  const { promise: gate, resolve: open } = Promise.withResolvers<void>();
   const first = await feed.quick(100);
   const got: number[] = [];
   const accepted: unknown[] = [];
@@ -228,10 +222,7 @@ test('closing a stuck group member unblocks the other members', async () => {
 test('for a stuck subscription, latest conflates, block keeps everything and disconnect ends the session', async () => {
   for (const overflow of ['latest', 'block', 'disconnect'] as const) {
     const feed = await Feed.start();
-    let open = () => {};
-    const gate = new Promise<void>((resolve) => {
-      open = resolve;
-    });
+    const { promise: gate, resolve: open } = Promise.withResolvers<void>();
     const got: number[] = [];
     const states: string[] = [];
     feed.client.on('state', (state) => states.push(state));

@@ -98,10 +98,7 @@ export class MemoryCluster extends MemoryDispatcher {
       dial: (address, events) => networkOf(address).dial(address, events),
     });
     // Waiting clients connect once the cluster has formed, just as they find a single dispatcher ready.
-    let open = () => {};
-    const formed = new Promise<void>((resolve) => {
-      open = resolve;
-    });
+    const { promise: formed, resolve: open } = Promise.withResolvers<void>();
     this.dispatcher = await this.join('edge', leases, {
       listen: async (address, events) => {
         if (address !== ADDRESS) return networkOf(address).listen(address, events);

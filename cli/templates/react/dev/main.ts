@@ -35,7 +35,7 @@ async function exportContract(): Promise<string> {
 async function restartBackend(): Promise<void> {
   await stopBackend();
   const env = { ...process.env, TRUNKLINE_DISPATCHER: daemon.address };
-  backend = spawn(process.execPath, ['--import', 'tsx', 'backend/main.ts'], { env, stdio: 'inherit' });
+  backend = spawn(process.execPath, ['backend/main.ts'], { env, stdio: 'inherit' });
   backend.on('exit', (code, signal) => {
     backend = undefined;
     const isExpected = code === 0 || signal === 'SIGTERM' || isStopping;

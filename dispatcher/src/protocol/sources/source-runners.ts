@@ -90,8 +90,7 @@ export class SourceRunners implements TimerOwner {
       if (peer.provider === undefined) peer.session.countFault('unexpected');
       return;
     }
-    const runner = this.runners.get(peer) ?? new Runner(peer, report);
-    this.runners.set(peer, runner);
+    const runner = this.runners.getOrInsertComputed(peer, () => new Runner(peer, report));
     runner.update({ ...report, runner: runner.id }, this.core.now());
     this.offered(peer);
   }

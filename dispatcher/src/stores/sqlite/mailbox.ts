@@ -1,4 +1,3 @@
-/// <reference lib="es2024.sharedmemory" />
 import { CommitSlot, SLOT_BYTES } from './commit-slot.js';
 
 /** Requests use the slots in turn, so a slot is free while fewer requests than this are unanswered. */

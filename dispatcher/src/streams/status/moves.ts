@@ -39,8 +39,7 @@ function reviewLoads(stream: Stream, upstream: Upstream): void {
 }
 
 function throttleOf(service: Service): Throttle {
-  const throttle = throttles.get(service) ?? new Throttle(service.core, LOG_INTERVAL, MAX_LINES);
-  throttles.set(service, throttle);
+  const throttle = throttles.getOrInsertComputed(service, () => new Throttle(service.core, LOG_INTERVAL, MAX_LINES));
   return throttle;
 }
 

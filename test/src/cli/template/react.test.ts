@@ -21,7 +21,7 @@ async function createApplication(t: TestContext): Promise<string> {
   await outputOf(trunkline(t, INIT, { cwd }));
   mkdirSync(join(cwd, 'node_modules'));
   symlinkSync(repository, join(cwd, 'node_modules/trunkline'));
-  for (const name of ['zod', 'tsx', 'jose', 'react', 'react-dom', '@types'])
+  for (const name of ['zod', 'jose', 'react', 'react-dom', '@types'])
     symlinkSync(join(repository, 'node_modules', name), join(cwd, 'node_modules', name));
   return cwd;
 }
@@ -74,7 +74,7 @@ test('the application passes its own test and checks', async (t) => {
   const cwd = await createApplication(t);
   await outputOf(trunkline(t, ['contract', 'contract.ts', 'contract.json', '--check'], { cwd }));
   await outputOf(trunkline(t, ['check', '--production', '--without-secrets'], { cwd }));
-  const args = ['--import', 'tsx', '--test', '--test-reporter=tap', 'backend/services.test.ts'];
+  const args = ['--test', '--test-reporter=tap', 'backend/services.test.ts'];
   assert.match(await outputOf(runScript(t, args, { cwd })), /^# pass 1$/m);
   assert.equal(existsSync(join(cwd, 'data')), false);
 });

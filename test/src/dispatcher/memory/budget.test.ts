@@ -127,10 +127,7 @@ test("a slow subscriber's outbox stops growing under memory pressure, and the lo
   system.provider().provide(1001, (request) => {
     respond = (body) => request.respond(body);
   });
-  let resume = () => {};
-  const stuck = new Promise<void>((resolve) => {
-    resume = resolve;
-  });
+  const { promise: stuck, resolve: resume } = Promise.withResolvers<void>();
   let accounted = 0;
   const handler = () => stuck.then(() => void accounted++);
   const subscription = system.client({ receiveWindow: 64 * KIB }).subscribe(1001, {}, handler);

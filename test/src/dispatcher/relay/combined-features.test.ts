@@ -218,10 +218,7 @@ test("a table at a relay has a gap if the relay's role changes at a dispatcher t
 test('a slow subscription that moves to its own line receives the value that latest was delaying', async () => {
   const { world, client, run } = await chain([{}]);
   const slow = client(0, { receiveWindow: 4096 });
-  let resume = () => {};
-  const stall = new Promise<void>((resolve) => {
-    resume = resolve;
-  });
+  const { promise: stall, resolve: resume } = Promise.withResolvers<void>();
   const last = ['', ''];
   for (const index of last.keys()) {
     slow.subscribe(1, { return: 'latest', rate: 1 }, async (message) => {

@@ -61,7 +61,7 @@ async function measure(body: string): Promise<number> {
 
 test('the young generation stays limited after a worker thread has started', async () => {
   const growth = await measure(`
-    // In Node.js 26, the young generation temporarily exceeds its capacity during incremental marking.
+    // The young generation temporarily exceeds its capacity during incremental marking.
     process.getBuiltinModule('v8').setFlagsFromString('--no-incremental-marking');
     updateYoungGrowth(${8 * MIB});
     const initial = youngSizeUnderLoad();

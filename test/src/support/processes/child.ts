@@ -48,7 +48,7 @@ export class Child {
     const file = fileURLToPath(new URL(script, import.meta.url));
     this.process = fork(file, [...args], {
       env,
-      // Do not inherit --enable-source-maps, which doubles the startup time on Node.js 20.
+      // Do not inherit --enable-source-maps, which slows the start.
       execArgv: [...(options.node ?? [])],
       ...(options.execPath === undefined ? {} : { execPath: options.execPath }),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

@@ -13,7 +13,7 @@ const LOOPBACK = ['localhost', '127.0.0.0/8', '::1'];
 
 /** An idle connection is closed before most servers close it, so that a request does not meet a closing connection, in ms. */
 const IDLE_TIMEOUT = 4000;
-/** Time for each address of a host but the last, in ms. The 250 ms of Node.js 20 are too short for a distant host. */
+/** Time for each address of a host but the last, in ms. The default of 500 ms is too short for a distant host. */
 const ADDRESS_TIMEOUT = 2000;
 /** Interval at which a request that waits for its tunnel is checked, in ms. Without a socket, its abort emits no event. */
 const CHECK_EVERY = 250;
@@ -115,7 +115,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
 }
 
 /**
- * Marks a tunnel as connecting until the request has it. Node.js 22 and 24 reset any other socket with unread data, and
+ * Marks a tunnel as connecting until the request has it. Node.js resets any other socket with unread data, and
  * the server's part of the TLS handshake may have arrived already.
  */
 function markConnecting(socket: Socket, request: ClientRequest): Socket {

@@ -205,10 +205,7 @@ export class ChangeFeed extends Upstream {
 
   private startCommand(runner: SimProcess) {
     const [stdout, stderr] = [new Pipe(), new Pipe()];
-    let exit = () => {};
-    const gone = new Promise<void>((resolve) => {
-      exit = resolve;
-    });
+    const { promise: gone, resolve: exit } = Promise.withResolvers<void>();
     const stop = () => {
       this.close(connection);
       stdout.end();
