@@ -57,6 +57,7 @@ export function dispatcherFile(
     dataDirectory: `${name}-data`,
     memory: { limit: `${MEMORY_LIMIT_MIB}MiB` },
     modules: { returnHandlers },
+    token: TOKEN,
     tokens: [TOKEN],
     access: {
       jwt: { secret: SECRET, roles: ['application', 'operator', 'even'] },

@@ -1,12 +1,12 @@
 import type { Workload } from '../app/app.js';
 import { follow, reader, stamps } from '../app/record.js';
-import { BOUND_CODE, DETECTION_MS as freshMs, PORTS, TOKEN } from '../app/settings.js';
+import { BOUND_CODE, DETECTION_MS as freshMs, PORTS } from '../app/settings.js';
 
 /** Providers without a standby: one that is bound to an address, and `plant.py`, which connects to one dispatcher. */
 export const plant: Workload = {
   area: 'plant',
   services: (host) => [
-    { code: BOUND_CODE, name: 'bound', providers: [{ address: `tcp://${host}:${PORTS.bound}`, token: TOKEN }] },
+    { code: BOUND_CODE, name: 'bound', providers: [`tcp://${host}:${PORTS.bound}`] },
     { code: 1102, name: 'python' },
   ],
 
