@@ -27,7 +27,7 @@ const { generateKeyPairSync, sign } = require('node:crypto');
 const { publicKey, privateKey } = generateKeyPairSync('ed25519');
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
 const tokens = JSON.parse(process.argv[1]).map((claims) => {
-  const text = `${encode({ alg: 'EdDSA' })}.${encode(claims)}`;
+  const text = `${encode({ alg: 'EdDSA' })}.${encode({ ...claims, exp: Date.now() / 1000 + 3600 })}`;
   return `${text}.${sign(null, Buffer.from(text), privateKey).toString('base64url')}`;
 });
 console.log(JSON.stringify([publicKey.export({ type: 'spki', format: 'pem' }), ...tokens]));

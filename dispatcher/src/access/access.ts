@@ -1,7 +1,8 @@
 import { type Log, sameText, TrunklineError } from '@trunkline/proto/internal';
 import type { AccessValues } from '../options/tables/access.js';
 import { AuthenticationError, quoted } from './authentication-error.js';
-import { type AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
+import { forEndUsers } from './end-user-roles.js';
+import { AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
 import { RoleTable } from './role-table.js';
 
 export type TokenDefinition = AccessValues['tokens'][number];
@@ -152,6 +153,8 @@ export const NODE: Principal = { ...PLAIN_TOKEN_HOLDER, unlimited: true };
  */
 export class Access {
   private readonly roles: RoleTable;
+  /** The same roles as they apply to JWTs with and without a user's name. */
+  private readonly jwtRoles: Readonly<Record<'named' | 'unnamed', RoleTable>>;
   /** The named tokens by hash. AMQP users who have the same password share a hash. */
   private readonly hashes = new Map<string, TokenDefinition[]>();
   private readonly users: ReadonlyMap<string, UserDefinition>;
@@ -164,13 +167,18 @@ export class Access {
     private readonly tools: CredentialTools | undefined,
     private readonly adminToken?: string,
   ) {
-    this.roles = new RoleTable(definition?.roles ?? []);
+    const roles = definition?.roles ?? [];
+    const tableFor = (isNamed: boolean) => new RoleTable(roles.map((role) => forEndUsers(role, isNamed)));
+    this.roles = new RoleTable(roles);
+    this.jwtRoles = { named: tableFor(true), unnamed: tableFor(false) };
     for (const token of definition?.tokens ?? []) {
       if (this.hashes.get(token.sha256)?.push(token) === undefined) this.hashes.set(token.sha256, [token]);
     }
     this.users = new Map(definition?.users?.map((user) => [user.name, user]));
     this.keys = new Map(definition?.keys?.map((known) => [known.key, known]));
-    const role = this.roles.findAnonymous(definition?.anonymous ?? '');
+    const granted = roles.find(({ name }) => name === definition?.anonymous);
+    const role =
+      granted && new AccessRole({ ...forEndUsers(granted, false), isAnonymous: true }).withClaims(() => ({}));
     this.anonymous = role && { name: '', role, by: 'nothing', proof: '', expires: undefined };
   }
 
@@ -275,7 +283,7 @@ export class Access {
         readAll: readClaims = subject(name),
       } = await this.tools!.verify(token, jwt);
       const roles = [claimed].flat();
-      const role = this.roleOfToken(jwt, roles, readClaims);
+      const role = this.roleOfToken(jwt, name, roles, readClaims);
       if (role === undefined)
         return rejected(
           `none of the token's roles ${quoted(roles)} is in "access.jwt.roles", and "access.jwt.defaultRole" is not set`,
@@ -288,11 +296,13 @@ export class Access {
 
   private roleOfToken(
     { defaultRole = '', roles: listed }: JwtDefinition,
+    user: string,
     claimed: readonly string[],
     readClaims: (() => unknown) | undefined,
   ): AccessRole | undefined {
     const allowed = claimed.filter((name) => name === defaultRole || listed.includes(name));
-    return this.roles.find(allowed, readClaims) ?? this.roles.find([defaultRole], readClaims);
+    const table = this.jwtRoles[user === '' ? 'unnamed' : 'named'];
+    return table.find(allowed, readClaims) ?? table.find([defaultRole], readClaims);
   }
 
   private principal(
@@ -321,7 +331,7 @@ export class Access {
     if (by === 'nothing') return this.open ? ANYBODY : this.anonymous;
     if (by === 'certificate') return accepted(this.identifyCertificate(name));
     if (by === 'signature') {
-      const role = this.definition?.jwt && this.roleOfToken(this.definition.jwt, claimedRoles, readClaims);
+      const role = this.definition?.jwt && this.roleOfToken(this.definition.jwt, name, claimedRoles, readClaims);
       return role && { ...principal, role };
     }
     if (by === 'password') {

@@ -22,12 +22,6 @@ export class RoleTable {
     return this.union(names)?.withClaims(readClaims);
   }
 
-  /** Returns a role as it applies to clients without credentials. */
-  findAnonymous(name: string): AccessRole | undefined {
-    const role = this.roles.get(name);
-    return role && new AccessRole({ ...role.definition, isAnonymous: true }).withClaims(() => ({}));
-  }
-
   private union(names: readonly string[]): AccessRole | undefined {
     const known = [...new Set(names)].filter((name) => this.roles.has(name)).sort();
     const parts = known.map((name) => this.roles.get(name)!);

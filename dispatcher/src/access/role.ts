@@ -59,7 +59,7 @@ export interface RoleDefinition {
   readonly limits?: RoleLimits | undefined;
   /** The delivery groups and consumer groups that the role may join. A trailing `*` matches any rest of a name. */
   readonly groups?: readonly string[] | undefined;
-  /** Set on the role of clients without credentials, who join no delivery group unless `groups` allows it. */
+  /** Set on the role of clients without credentials, so that a refusal mentions the missing token. */
   readonly isAnonymous?: boolean;
   /** AMQP virtual hosts that the role may access. If undefined, the role has no AMQP access. */
   readonly amqp?: 'all' | readonly AllowedVirtualHost[];
@@ -80,7 +80,7 @@ export const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] }
  * messages.
  */
 export class AccessRole {
-  /** Whether any of the single roles has `limits`. */
+  /** Whether any of the single roles limits a count per user. */
   readonly hasLimits: boolean;
   private patterns: Map<string, Pattern> | undefined = undefined;
   /** The single roles that make up this role. */
@@ -95,7 +95,9 @@ export class AccessRole {
     parts?: readonly AccessRole[],
   ) {
     this.parts = parts ?? [this];
-    this.hasLimits = this.parts.some((part) => part.definition.limits !== undefined);
+    this.hasLimits = this.parts.some(({ definition }) =>
+      Object.keys(definition.limits ?? {}).some((name) => name !== 'maxMessage'),
+    );
   }
 
   private get expressions(): RoleExpressions {
@@ -182,8 +184,8 @@ export class AccessRole {
   allowsStream(code: number, params: string, group?: string): boolean {
     if (this.parts.length > 1) return this.parts.some((role) => role.allowsStream(code, params, group));
     if (!this.allows('subscribe', code)) return false;
-    const { restrictions, isAnonymous = false } = this.definition;
-    if (group !== undefined && !this.allowsGroup(group, !isAnonymous)) return false;
+    const { restrictions } = this.definition;
+    if (group !== undefined && !this.allowsGroup(group)) return false;
     return restrictions === undefined || this.expressions.allows(code, params, this.claims);
   }
 
@@ -196,14 +198,12 @@ export class AccessRole {
 
   /** Whether the role may consume from a queue, in a named group or else in a private one. */
   allowsQueue(code: number, group: string | undefined): boolean {
-    return this.parts.some(
-      (role) => role.allows('consume', code) && (group === undefined || role.allowsGroup(group, true)),
-    );
+    return this.parts.some((role) => role.allows('consume', code) && (group === undefined || role.allowsGroup(group)));
   }
 
-  private allowsGroup(group: string, byDefault: boolean): boolean {
+  private allowsGroup(group: string): boolean {
     const matches = (name: string) => (name.endsWith('*') ? group.startsWith(name.slice(0, -1)) : name === group);
-    return this.definition.groups?.some(matches) ?? byDefault;
+    return this.definition.groups?.some(matches) ?? true;
   }
 
   /** Returns the single roles that allow a subscription or a queue consumer. */
@@ -235,7 +235,7 @@ export class AccessRole {
 
   /** Returns the maximum size of a message from the client, given the size that applies to every role. */
   maxMessage(usual: number): number {
-    return this.hasLimits ? Math.min(usual, this.limit('maxMessage')?.max ?? usual) : usual;
+    return Math.min(usual, this.limit('maxMessage')?.max ?? usual);
   }
 
   /** Returns the lowest value that any of the single roles sets for a limit, or Infinity. */

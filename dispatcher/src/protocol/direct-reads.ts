@@ -86,9 +86,12 @@ export class DirectReads {
     return { message, isStale: false };
   }
 
-  private isAllowed({ principal }: Reader, { service, code, params, filter }: Read): boolean {
+  private isAllowed({ principal, address }: Reader, { service, code, params, filter }: Read): boolean {
     const { limits, returnHandlers } = service.definition;
-    if (filter !== '' && Number.isFinite(principal.role.lowestLimit('maxFilters'))) return false;
+    // A user has at most one filter per subscription.
+    const maxFilters = filter === '' ? Number.POSITIVE_INFINITY : principal.role.lowestLimit('maxFilters');
+    if (Number.isFinite(maxFilters) && this.core.users.find(principal, address).subscriptions >= maxFilters)
+      return false;
     // A reload or a change of the cluster may not have reached the stream yet.
     if (this.core.bulkTasks.behind || service.subscribers >= limits.maxSubscribers) return false;
     if (params.length > limits.maxParams) return false;

@@ -12,7 +12,7 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 
 test('virtual host permissions and role filters apply through another node', requires('nats-server'), async (t) => {
-  const all = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', amqp: 'all' } as const;
+  const all = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', groups: 'all', amqp: 'all' } as const;
   const roles: NonNullable<ConfigurationInput['access']>['roles'] = {
     root: { ...all, admin: ['view', 'queues'] },
     tenant: { admin: ['view', 'queues'], amqp: { own: 'all' } },
@@ -101,7 +101,14 @@ test(
 
 test('adminQueues applies through another node', requires('nats-server'), async (t) => {
   const roles: NonNullable<ConfigurationInput['access']>['roles'] = {
-    root: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', admin: ['view', 'queues'] },
+    root: {
+      subscribe: 'all',
+      provide: 'all',
+      publish: 'all',
+      consume: 'all',
+      groups: 'all',
+      admin: ['view', 'queues'],
+    },
     team: { admin: ['queues'], adminQueues: ['2-9'] },
   };
   const access = { roles, tokens: [namedToken('team')], anonymous: 'root' };

@@ -31,7 +31,14 @@ test('queues keep their guarantees when used through other nodes', requires('nat
   const access = {
     roles: {
       some: { consume: [48], filter: 'tag == "open"' },
-      all: { consume: 'all', publish: 'all', subscribe: 'all', provide: 'all', admin: ['view', 'queues'] },
+      all: {
+        consume: 'all',
+        groups: 'all',
+        publish: 'all',
+        subscribe: 'all',
+        provide: 'all',
+        admin: ['view', 'queues'],
+      },
     },
     tokens: [{ name: 'some', role: 'some', sha256: createHash('sha256').update('some').digest('hex') }],
     anonymous: 'all',

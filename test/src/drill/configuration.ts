@@ -62,7 +62,7 @@ export function dispatcherFile(
     access: {
       jwt: { secret: SECRET, roles: ['application', 'operator', 'even'] },
       roles: {
-        application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all' },
+        application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', groups: 'all' },
         operator: { admin: ['queues'] },
         even: { subscribe: [1002, 2000 + revision], filter: 'tag == "even"' },
       },

@@ -57,7 +57,7 @@ test('an aborted generator is no failure', async () => {
 });
 
 test('tokens, disk queues and sources work, and so do the SDKs in Vue state', async () => {
-  const roles = { viewer: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', admin: ['view'] } };
+  const roles = { viewer: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', groups: 'all', admin: ['view'] } };
   const source = { command: [process.execPath, '-p', '6 * 7'] };
   const full = await Daemon.start({ configuration: {
     ${JSDOM_LISTENER}

@@ -165,7 +165,7 @@ test('a reload adds the order, even for prefetched jobs, and removes it', async 
 test('the order holds between consumers whose roles see different messages', async () => {
   const roles = Object.fromEntries(['eu', 'us'].map((name) => [name, { consume: 'all', filter: `tag == "${name}"` }]));
   const access = {
-    roles: { ...roles, all: { consume: 'all', publish: 'all', admin: ['view'] } },
+    roles: { ...roles, all: { consume: 'all', groups: 'all', publish: 'all', admin: ['view'] } },
     tokens: ['eu', 'us'].map((name) => ({ name, role: name, sha256: createHash('sha256').update(name).digest('hex') })),
     anonymous: 'all',
   };

@@ -8,7 +8,7 @@ import { startTenants } from './tenants.js';
 
 test('a consumer with a role filter that passes a last attempt does not stop the others', async () => {
   const access = {
-    roles: { us: { consume: 'all', filter: 'tag == "us"' }, all: { consume: 'all', publish: 'all' } },
+    roles: { us: { consume: 'all', filter: 'tag == "us"' }, all: { consume: 'all', groups: 'all', publish: 'all' } },
     tokens: [{ name: 'us', role: 'us', sha256: createHash('sha256').update('us').digest('hex') }],
     anonymous: 'all',
   };

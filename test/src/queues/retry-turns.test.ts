@@ -11,7 +11,7 @@ import { repeated, startTenants } from './tenants.js';
 
 const RETRY = { retry: { initialDelay: '10ms', maxDelay: '200ms' } };
 const access = {
-  roles: { eu: { consume: 'all', filter: 'tag != "us"' }, all: { consume: 'all', publish: 'all' } },
+  roles: { eu: { consume: 'all', filter: 'tag != "us"' }, all: { consume: 'all', groups: 'all', publish: 'all' } },
   tokens: [{ name: 'eu', role: 'eu', sha256: createHash('sha256').update('eu').digest('hex') }],
   anonymous: 'all',
 };

@@ -13,7 +13,7 @@ const REGIONS = ['eu', 'us'];
 async function start() {
   const roles = Object.fromEntries(REGIONS.map((name) => [name, { consume: 'all', filter: `tag == "${name}"` }]));
   const access = {
-    roles: { ...roles, all: { consume: 'all', publish: 'all', admin: ['view', 'queues'] } },
+    roles: { ...roles, all: { consume: 'all', groups: 'all', publish: 'all', admin: ['view', 'queues'] } },
     tokens: REGIONS.map((name) => ({ name, role: name, sha256: createHash('sha256').update(name).digest('hex') })),
     anonymous: 'all',
   };

@@ -12,7 +12,7 @@ test(
     const access = {
       roles: {
         eu: { admin: ['queues'], filter: 'tag == "eu"' },
-        all: { consume: 'all', publish: 'all', subscribe: 'all', admin: ['view', 'queues'] },
+        all: { consume: 'all', groups: 'all', publish: 'all', subscribe: 'all', admin: ['view', 'queues'] },
       },
       tokens: [{ name: 'eu', role: 'eu', sha256: createHash('sha256').update('eu').digest('hex') }],
       anonymous: 'all',

@@ -90,12 +90,13 @@ export class SimAccess {
     const all = { subscribe: allCodes(), provide: allCodes(), publish: allCodes(), consume: allCodes() };
     return {
       roles: [
-        { name: EVERYTHING.name, codes: all, admin: [], filter: '' },
+        { name: EVERYTHING.name, codes: all, admin: [], filter: '', groups: ['*'] },
         {
           name: this.restricted.name,
           codes: { ...all, subscribe: codes, provide: codes },
           admin: [],
           filter: filter?.text ?? '',
+          groups: ['*'],
         },
       ],
       tokens: [],

@@ -14,10 +14,7 @@ export const findingSubjects = {
   unencrypted: ['listener'],
   'privileged-role': ['role'],
   'writing-role': ['role'],
-  'any-group': ['role'],
-  'unlimited-role': ['role'],
   'any-user': ['service', 'role'],
-  'large-params': ['service'],
   'endless-retries': ['service'],
   'shared-dead-letters': ['service'],
   'short-drain': ['service'],
@@ -26,7 +23,14 @@ export const findingSubjects = {
 export type FindingName = keyof typeof findingSubjects;
 
 /** Findings that safe defaults have settled. An entry for one is accepted, so that it does not stop a start. */
-export const settledFindings = ['claimable-role', 'dropped-jobs', 'no-token-expiry'] as const;
+export const settledFindings = [
+  'any-group',
+  'claimable-role',
+  'dropped-jobs',
+  'large-params',
+  'no-token-expiry',
+  'unlimited-role',
+] as const;
 
 const findingNames = Object.keys(findingSubjects) as FindingName[];
 

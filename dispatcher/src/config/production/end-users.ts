@@ -1,6 +1,6 @@
 // The findings about the roles of end users, which are those that are open to JWTs or anonymous clients.
 import type { AccessDefinition } from '../../access/access.js';
-import { joinedCodes, type RoleDefinition, type RoleLimitName } from '../../access/role.js';
+import { joinedCodes, type RoleDefinition } from '../../access/role.js';
 import { listText } from '../../core/words.js';
 import { ClaimsTemplate } from '../../filters/index.js';
 import { ForwardingTable } from '../../routing/forwarding-table.js';
@@ -19,8 +19,6 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
   const names = new Set([...claimableRoles(access), access.anonymous]);
   const roles = access.roles.filter(({ name }) => names.has(name));
   const pieces = new ForwardingTable(services).pieces();
-  /** The services that end users can request, each with one role that allows it. */
-  const requested = new Map<ServiceDefinition, string>();
   for (const role of roles) {
     yield* roleFindings(role, access);
     yield* sharedStateFindings(role);
@@ -28,8 +26,6 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
     const open = new Set<ServiceDefinition>();
     for (const { service, ...range } of pieces) {
       const codes = common([range], role.codes.subscribe);
-      if (codes.length === 0) continue;
-      requested.set(service, role.name);
       if (!isSeparated(service, role) && without(codes, restricted).length > 0) open.add(service);
     }
     for (const service of open) {
@@ -41,7 +37,6 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
       yield anyUser(role, entries.ofQueue(code), 'consume', `use "claims" in the role's "filter"`);
     }
   }
-  for (const [service, role] of requested) yield* paramsFindings(file, entries, service, role);
 }
 
 /** A filter hides the responses of other users, but a call for another user would still run. */
@@ -55,7 +50,7 @@ function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: str
 }
 
 function* roleFindings(definition: RoleDefinition, { jwt, anonymous }: AccessDefinition): Generator<Finding> {
-  const { name: role, codes, admin, adminQueues, amqp = [], limits } = definition;
+  const { name: role, codes, admin, adminQueues, amqp = [] } = definition;
   const at = pathOf(definition);
   const who = role === anonymous ? 'anonymous clients' : 'JWTs';
   const privileges = [
@@ -68,44 +63,15 @@ function* roleFindings(definition: RoleDefinition, { jwt, anonymous }: AccessDef
     const message = `${who} get ${listText(privileges.map(quoted))} from this role: move that to a role that "access.${option}" does not name`;
     yield { name: 'privileged-role', at, role, message };
   }
-  const [subscribes, consumes] = [codes.subscribe.length > 0, codes.consume.length > 0];
-  const needed: RoleLimitName[] = [
-    'maxSessions',
-    ...(subscribes || consumes ? (['maxSubscriptions'] as const) : []),
-    ...(subscribes ? (['maxStreams'] as const) : []),
-    ...(subscribes || consumes ? (['maxFilters'] as const) : []),
-    'maxMessage',
-  ];
-  const missing = needed.filter((name) => limits?.[name] === undefined);
-  if (missing.length > 0) {
-    const message = `one client with this role can exhaust the dispatcher: set ${missing.map(quoted).join(', ')} in its "limits"`;
-    yield { name: 'unlimited-role', at, role, message };
-  }
 }
 
 /** Finds the permissions with which one end user changes what the others get. */
 function* sharedStateFindings(definition: RoleDefinition): Generator<Finding> {
-  const { name: role, codes, invalidate = [], groups } = definition;
+  const { name: role, codes, invalidate = [] } = definition;
   const at = pathOf(definition);
   const writes = [...(codes.publish.length > 0 ? ['publish'] : []), ...(invalidate.length > 0 ? ['invalidate'] : [])];
   if (writes.length > 0) {
     const message = `end users can use ${listText(writes.map(quoted))} with any key or params: move that to the role of a backend`;
     yield { name: 'writing-role', at, role, message };
   }
-  if (codes.consume.length > 0 && groups === undefined) {
-    const message = `end users can take the workers' jobs, or create a group whose backlog fills a queue: set "groups" in this role`;
-    yield { name: 'any-group', at, role, message };
-  }
-}
-
-function* paramsFindings(
-  { input }: ValidFile,
-  entries: Entries,
-  definition: ServiceDefinition,
-  role: string,
-): Generator<Finding> {
-  const service = entries.ofService(definition);
-  if ((service.input.limits?.maxParams ?? input.defaults?.limits?.maxParams) !== undefined) return;
-  const message = `each stream that the role ${quoted(role)} opens can hold ${definition.limits.maxParams / 1024} KiB of params: set "limits.maxParams" on the service or in "defaults"`;
-  yield { name: 'large-params', at: service.at, service, message };
 }

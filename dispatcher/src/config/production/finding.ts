@@ -18,7 +18,6 @@ export interface Entry {
   /** Its code or range. */
   readonly codes: string;
   readonly at: Path;
-  readonly input: ConfigurationInput['services'][number];
 }
 
 export interface Finding {
@@ -41,7 +40,7 @@ export class Entries {
   constructor({ services }: ConfigurationInput) {
     for (const [index, input] of services.entries()) {
       const codes = rangeText(parseCode(input.code)!);
-      this.byCodes.set(codes, { name: input.name ?? codes, codes, at: ['services', index], input });
+      this.byCodes.set(codes, { name: input.name ?? codes, codes, at: ['services', index] });
     }
   }
 

@@ -67,6 +67,19 @@ export const virtualHost = section('', {
 
 const GROUPS = '"all", or a list of group names such as ["workers", "team-*"]';
 
+/** The default limits of JWT and anonymous clients. */
+export const endUserLimits = {
+  maxSessions: 1000,
+  maxSubscriptions: 10_000,
+  maxStreams: 5000,
+  maxFilters: 1000,
+  maxMessage: 1024 * 1024,
+};
+
+const forEndUsers = (value: number | string) => ({
+  defaultText: `\`${JSON.stringify(value)}\` for [end users](authorization.md#limits-per-user), otherwise none`,
+});
+
 export const role = section('Permissions of the clients that have this role. Anything not listed is denied.', {
   subscribe: codes('Live services that the role may subscribe to'),
   provide: codes('Live services that the role may serve as a provider'),
@@ -93,16 +106,26 @@ export const role = section('Permissions of the clients that have this role. Any
     'The [delivery groups and consumer groups](authorization.md#groups) that the role may join: `"all"`, or a list of names, each of which can end in `*`.',
     all.convert((): readonly string[] => ['*']),
     list(GROUPS, '', string('a group name', '').with({ maxLength: 256 })),
-  ).having({ defaultText: 'all, but no delivery groups for anonymous clients' }),
+  ).having({ defaultText: 'none for JWT and anonymous clients, otherwise all' }),
   limits: section('[Limits per user](authorization.md#limits-per-user), or per address for clients without a name.', {
-    maxSessions: count('Maximum number of sessions, plain HTTP requests and AMQP connections.'),
-    maxSubscriptions: count('Maximum number of subscriptions and queue consumers in all sessions.'),
-    maxStreams: count('Maximum number of distinct streams in all sessions.'),
+    maxSessions: count('Maximum number of sessions, plain HTTP requests and AMQP connections.').having(
+      forEndUsers(endUserLimits.maxSessions),
+    ),
+    maxSubscriptions: count('Maximum number of subscriptions and queue consumers in all sessions.').having(
+      forEndUsers(endUserLimits.maxSubscriptions),
+    ),
+    maxStreams: count('Maximum number of distinct streams in all sessions.').having(
+      forEndUsers(endUserLimits.maxStreams),
+    ),
     // A smaller message could not carry the largest token.
     maxMessage: size('Maximum size of a message or HTTP request body that the client sends, at least `"32KiB"`.', {
       min: 32 * 1024,
-    }),
-    maxFilters: integer(0, 1_000_000_000, 'Maximum number of distinct filters in all sessions. `0` forbids filters.'),
+    }).having(forEndUsers(`${endUserLimits.maxMessage / 2 ** 20}MiB`)),
+    maxFilters: integer(
+      0,
+      1_000_000_000,
+      'Maximum number of distinct filters in all sessions. `0` forbids filters.',
+    ).having(forEndUsers(endUserLimits.maxFilters)),
   }),
   amqp: either(
     '"all", or an object with permissions per virtual host, such as {"/": "all"}',

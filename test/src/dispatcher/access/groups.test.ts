@@ -39,20 +39,20 @@ async function start(groups?: unknown) {
   return { made, allowed, visitor: await made.peer(), ada: await made.peer({}, 'ada') };
 }
 
-test('by default, anonymous clients join no delivery group, and token holders with the same role join any', async () => {
+test('by default, anonymous clients join no group, and token holders with the same role join any', async () => {
   const { allowed, visitor, ada } = await start();
   for (const [code, handler, name] of [
     [LIVE, 'group', 'a'],
     [GROUPED, '', 'a'],
     [LIVE, 'exclusive', 'a'],
     [LIVE, 'exclusive', ''],
+    [QUEUE, '', 'billing'],
   ] as const) {
     const results = [await allowed(visitor, code, handler, name), await allowed(ada, code, handler, name)];
     assert.deepEqual(results, [false, true], `${code} ${handler} ${name}`);
   }
   assert.ok(await allowed(visitor, LIVE, 'latest', 'ignored'));
   assert.ok(await allowed(visitor, GROUPED, 'broadcast'));
-  assert.ok(await allowed(visitor, QUEUE, '', 'billing'));
 });
 
 test('a role joins only the delivery groups and consumer groups that it lists', async () => {
@@ -75,7 +75,9 @@ test('a reload that withdraws a group removes its members', async () => {
   await made.settle();
   assert.deepEqual(
     visitor.take('END').map(({ fields }) => `${fields.code} ${fields.message}`),
-    ['FORBIDDEN no token was sent, and the role "user" may not join the group "b" of 101: see its "groups"'],
+    [
+      'FORBIDDEN no token was sent, and the role "user" may not join the group "b" of 101: add that name to its "groups"',
+    ],
   );
   assert.deepEqual([visitor.closed, ada.closed], [undefined, 'UNAUTHENTICATED']);
 });

@@ -21,7 +21,7 @@ const roles = {
   feed: { provide: 'all', publish: 'all' },
   customer: { subscribe: 'all', restrict: { [ACCOUNTS]: 'params.account == claims.sub' } },
   member: { subscribe: 'all', restrict: { '1-2': 'params.account in claims.accounts' } },
-  trader: { subscribe: 'all', consume: 'all', filter: 'key in claims.desks' },
+  trader: { subscribe: 'all', consume: 'all', groups: 'all', filter: 'key in claims.desks' },
 };
 const key = new SigningKey();
 

@@ -22,7 +22,15 @@ const services = [
   { code: `${PROVIDED.from}-${PROVIDED.to}` },
   ...[SOURCE, SINK].map((code) => ({ code, kind: 'queue', storage: 'memory' })),
 ];
-const everything = { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', admin: rights, amqp: 'all' };
+const everything = {
+  subscribe: 'all',
+  provide: 'all',
+  publish: 'all',
+  consume: 'all',
+  groups: 'all',
+  admin: rights,
+  amqp: 'all',
+};
 /** This role keeps its virtual host, so its AMQP connections stay open and only the checks of each use can stop it. */
 const nothing = { amqp: { '/': {} } };
 const [oldKey, key] = [new SigningKey(), new SigningKey()];

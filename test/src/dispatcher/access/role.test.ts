@@ -53,7 +53,7 @@ test('a session cannot be renewed with another kind of credentials that has the 
 });
 
 test("a client's filter narrows every alternative of its role's filter, and cannot widen it", async () => {
-  const user = { publish: 'all', consume: 'all', filter: 'key == "a" || key == "b"' };
+  const user = { publish: 'all', consume: 'all', groups: 'all', filter: 'key == "a" || key == "b"' };
   const queue = { code: 4001, kind: 'queue', storage: 'memory' };
   const system = await MemorySystem.start([queue], { access: { roles: { user }, anonymous: 'user' } });
   const keys: string[] = [];

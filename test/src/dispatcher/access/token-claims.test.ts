@@ -69,6 +69,7 @@ test('a token with as many groups as fit works with a client filter, a restricti
   const member = {
     subscribe: 'all',
     consume: 'all',
+    groups: 'all',
     filter: 'key in claims.groups',
     restrict: { [LIVE]: 'params.as in claims.groups' },
   };
@@ -98,7 +99,7 @@ test('a token with as many groups as fit works with a client filter, a restricti
 
 test('a role filter and a client filter may each have the maximum length, but neither may exceed it', async () => {
   const long = `tag != "${'x'.repeat(4080)}"`;
-  const roles = { filtered: { consume: 'all', filter: long }, plain: { consume: 'all' } };
+  const roles = { filtered: { consume: 'all', groups: 'all', filter: long }, plain: { consume: 'all', groups: 'all' } };
   const made = await MemoryDispatcher.start(services, {
     access: { roles, tokens: [namedToken('filtered'), namedToken('plain')] },
   });
@@ -122,7 +123,9 @@ test('a role filter and a client filter may each have the maximum length, but ne
 });
 
 test('members of a group share messages if their claims are equal as sets, and otherwise form separate groups', async (t) => {
-  const { daemon, provider } = await start(t, { trader: { subscribe: 'all', filter: 'key in claims.desks' } });
+  const { daemon, provider } = await start(t, {
+    trader: { subscribe: 'all', groups: ['workers'], filter: 'key in claims.desks' },
+  });
   await provider.close();
   const feed = await connectProvider(daemon.local.address, { ...quiet, token: 'feed' });
   t.after(() => feed.close());

@@ -17,7 +17,7 @@ const services = [
   { code: QUEUE, kind: 'queue', storage: 'memory' },
 ];
 const accessWith = (limits?: object) => ({
-  roles: { user: { subscribe: 'all', consume: 'all', amqp: 'all', limits }, feed: { provide: 'all' } },
+  roles: { user: { subscribe: 'all', consume: 'all', groups: 'all', amqp: 'all', limits }, feed: { provide: 'all' } },
   tokens: [namedToken('ada', 'user'), namedToken('bob', 'user'), namedToken('feed')],
   anonymous: 'user',
 });

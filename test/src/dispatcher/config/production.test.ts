@@ -32,7 +32,7 @@ type Options = Record<string, unknown>;
 interface File extends Options {
   listen: string[];
   services: [Options, Options, ...Options[]];
-  access: Options & { roles: { customer: Options & { limits: Options }; operator: Options }; jwt: Options };
+  access: Options & { roles: { customer: Options; operator: Options }; jwt: Options };
 }
 
 /** Returns a file without findings. */
@@ -40,7 +40,6 @@ const ready = (): File => ({
   listen: ['tcp://127.0.0.1:7400'],
   dataDirectory: 'data',
   drain: '20s',
-  defaults: { limits: { maxParams: '1KiB' } },
   services: [
     { code: 1, name: 'orders', serves: 'calls', perUser: true, deadline: '20s' },
     { code: 2, name: 'jobs', kind: 'queue', maxDeliveries: 5, deadLetter: 3 },
@@ -50,7 +49,6 @@ const ready = (): File => ({
     roles: {
       customer: {
         subscribe: [1],
-        limits: { maxSessions: 5, maxSubscriptions: 50, maxStreams: 20, maxFilters: 5, maxMessage: '64KiB' },
       },
       operator: { admin: ['view', 'queues'] },
     },
@@ -87,19 +85,8 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
   ['a public HTTP port', (file) => (file.http = '0.0.0.0:7480'), ['unencrypted'], 'http.tls'],
   ['a public AMQP port', (file) => (file.amqp = { address: '0.0.0.0:5672' }), ['unencrypted'], 'amqp.tls'],
   ['customers that can provide', (file) => (customer(file).provide = [1]), ['privileged-role'], '"provide"'],
-  ['a missing limit', (file) => delete customer(file).limits.maxMessage, ['unlimited-role'], '"maxMessage"'],
-  [
-    'an anonymous operator',
-    (file) => (file.access.anonymous = 'operator'),
-    ['privileged-role', 'unlimited-role'],
-    'access.anonymous',
-  ],
-  [
-    'a default operator',
-    (file) => (file.access.jwt.defaultRole = 'operator'),
-    ['privileged-role', 'unlimited-role'],
-    'defaultRole',
-  ],
+  ['an anonymous operator', (file) => (file.access.anonymous = 'operator'), ['privileged-role'], 'access.anonymous'],
+  ['a default operator', (file) => (file.access.jwt.defaultRole = 'operator'), ['privileged-role'], 'defaultRole'],
   ['a service for any user', (file) => delete file.services[0].perUser, ['any-user'], '"perUser"'],
   [
     'a restriction without claims',
@@ -113,20 +100,9 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
     ['any-user'],
     '"restrict"',
   ],
-  [
-    'a queue for any user',
-    (file) => Object.assign(customer(file), { consume: [2], groups: [] }),
-    ['any-user'],
-    '"filter"',
-  ],
+  ['a queue for any user', (file) => Object.assign(customer(file), { consume: [2] }), ['any-user'], '"filter"'],
   ['customers that can publish', (file) => (customer(file).publish = [2]), ['writing-role'], '"publish"'],
   ['customers that can invalidate', (file) => (customer(file).invalidate = [1]), ['writing-role'], '"invalidate"'],
-  [
-    'consumers in any group',
-    (file) => Object.assign(customer(file), { consume: [2], filter: 'key == claims.sub' }),
-    ['any-group'],
-    '"groups"',
-  ],
   [
     "a relay's token in the file",
     (file) =>
@@ -137,7 +113,6 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
     ['literal-secret'],
     'placeholder',
   ],
-  ['the default size of params', (file) => delete file.defaults, ['large-params'], 'limits.maxParams'],
   ['no limit of attempts', (file) => (file.services[1].maxDeliveries = 0), ['endless-retries'], '"maxDeliveries"'],
   [
     "another team's dead letters",
@@ -202,6 +177,9 @@ test('an acknowledgement of a removed finding is removable, and a misspelt one i
     { finding: 'claimable-role', role: 'gone' },
     { finding: 'dropped-jobs', service: 'jobs' },
     { finding: 'no-token-expiry' },
+    { finding: 'any-group', role: 'customer' },
+    { finding: 'unlimited-role', role: 'customer' },
+    { finding: 'large-params', service: 1 },
   ];
   for (const flags of [[], ['--production']]) {
     const { exit, warnings } = await check(t, { ...ready(), acknowledge }, flags);

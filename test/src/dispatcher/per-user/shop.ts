@@ -9,7 +9,10 @@ export const jwtOf = (sub: unknown, more: object = {}): string => signWithSecret
 
 /** Everyone may subscribe, so that only `perUser` keeps the users apart. The token `backend` may also provide. */
 export const access = {
-  roles: { user: { subscribe: 'all' }, backend: { subscribe: 'all', provide: 'all', admin: ['view', 'reload'] } },
+  roles: {
+    user: { subscribe: 'all', groups: 'all' },
+    backend: { subscribe: 'all', provide: 'all', admin: ['view', 'reload'] },
+  },
   tokens: [namedToken('backend')],
   jwt: { secret: SECRET, defaultRole: 'user' },
   anonymous: 'user',

@@ -36,7 +36,7 @@ const access = (role: object) => ({ access: { roles: { app: { publish: 'all', ..
 
 test('a reload that ends a consumer does not use up the last attempt of its job', async () => {
   const jobs = queue(1, 'jobs', { maxDeliveries: 1 });
-  const { system, queues, reload } = await start([jobs], access({ consume: 'all' }));
+  const { system, queues, reload } = await start([jobs], access({ consume: 'all', groups: 'all' }));
   let runs = 0;
   const work = async () => {
     const consumer = system.client().consume(1, { group: 'g' }, () => new Promise(() => runs++));

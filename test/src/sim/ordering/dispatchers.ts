@@ -31,8 +31,10 @@ const credentials: CredentialTools = {
 };
 
 const access = accessFor({
-  ...Object.fromEntries(REGIONS.map((name) => [name, { consume: 'all', filter: `attrs.region == "${name}"` }])),
-  all: { consume: 'all', publish: 'all', admin: ['view', 'queues'] },
+  ...Object.fromEntries(
+    REGIONS.map((name) => [name, { consume: 'all', groups: 'all', filter: `attrs.region == "${name}"` }]),
+  ),
+  all: { consume: 'all', groups: 'all', publish: 'all', admin: ['view', 'queues'] },
 });
 
 /** One dispatcher and its disk, across all its restarts. */

@@ -254,7 +254,7 @@ export function servicesOf(options: Options, providers: unknown, sendHandler = '
 
 /** Returns the `access.roles` of a configuration file. */
 export function rolesOf({ userRole, relayRole }: Options): object {
-  const filtered = ({ text }: Filter) => ({ subscribe: 'all', ...(text !== '' && { filter: text }) });
+  const filtered = ({ text }: Filter) => ({ subscribe: 'all', groups: 'all', ...(text !== '' && { filter: text }) });
   return {
     provider: { provide: 'all' },
     user: filtered(userRole),
