@@ -111,9 +111,9 @@ function checkRestrictedCodes(document: JsonDocument, at: Path, range: AllowedCo
     return codes !== undefined && codes.from <= range.to && range.from <= codes.to;
   };
   if (range !== allCodes()[0] && !services.some(isCovered))
-    document.warn(
+    document.report(
       at,
-      'this "restrict" rule covers no live service; if the service has another code now, it is unrestricted',
+      `this rule covers no live service, so a service that has moved would be unrestricted; delete the rule, or name the service, as in "restrict": {"NAME": …}`,
     );
 }
 
@@ -151,7 +151,10 @@ function checkTokens(
     const at = ['access', 'tokens', index, 'sha256'];
     const hash = sha256.toLowerCase();
     if (unrestricted.includes(hash))
-      document.warn(at, 'this token is also in "tokens", so it keeps full access: remove it there to apply its role');
+      document.report(
+        at,
+        'this token is also in "tokens", so it would keep full access; delete it there, or delete this entry',
+      );
     const [duplicate, shared] = [names.get(`${hash} ${name}`), hashes.get(hash)];
     if (duplicate !== undefined)
       document.report(at, `duplicate token; first defined at ${document.placeOf(duplicate)}`);

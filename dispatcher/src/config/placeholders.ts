@@ -15,6 +15,8 @@ const MAX_NESTING = 8;
 const FORMS = `use \${NAME}, \${NAME:-default} or \${file:PATH}, or write $\${ for the literal text \${`;
 /** Matches a value that was probably meant as a placeholder, such as `$TOKEN`, `$(TOKEN)`, `%TOKEN%` or `{{ token }}`. */
 const OTHER_SYNTAX = /^(\$[A-Z_][A-Z\d_]*|\$\([A-Za-z_]\w*\)|%[A-Z_][A-Z\d_]*%|\{\{.*\}\})$/;
+/** Matches the paths of the secrets that grant access to a dispatcher or a provider. */
+const CREDENTIALS = /^(tokens\.\d+|token|access\.jwt\.secret(\.\d+)?|(defaults|services\.\d+)\.providers\.\d+\.token)$/;
 /** Matches a URL, before its expansion, up to the end of its user name and password. */
 const URL_CREDENTIALS = /^(?:http|ws)s?:\/\/(?:\$\{[^}]*\}|(?!\$\{)[^/?#])*@/i;
 
@@ -158,10 +160,16 @@ export class Placeholders {
       path.push(key);
       if (typeof value !== 'string') this.expandAll(value, path);
       else if (value.includes('${') && !isCurveKey(key, value)) Reflect.set(parent, key, this.expand(value, path));
-      else if (OTHER_SYNTAX.test(value))
-        this.document.warn(path, `this value is used literally; a variable is written \${NAME}`);
+      else if (OTHER_SYNTAX.test(value)) this.reportOtherSyntax(path);
       path.pop();
     }
+  }
+
+  private reportOtherSyntax(path: Path): void {
+    const remedy = `a variable is written \${NAME}`;
+    if (CREDENTIALS.test(path.join('.')))
+      this.document.report([...path], `this secret would be used literally, and anyone could guess it; ${remedy}`);
+    else this.document.warn(path, `this value is used literally; ${remedy}`);
   }
 
   private expand(text: string, path: Path): string {

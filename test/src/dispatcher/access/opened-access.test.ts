@@ -39,6 +39,22 @@ const mistakes: [string, (t: TestContext) => object, RegExp][] = [
   ],
   ['keys without TLS', () => withJwt({ ...provider, jwksUrl: 'http://id.invalid/keys' }), /"privateNetwork": true/],
   ['discovery without TLS', () => withJwt({ ...provider, issuer: 'http://id.invalid' }), /"privateNetwork": true/],
+  [
+    'a rule for a code without a service',
+    () => ({ access: { roles: { user: { subscribe: 'all', restrict: { 2: 'params.id == claims.sub' } } } } }),
+    /delete the rule, or name the service/,
+  ],
+  [
+    'a token in both lists',
+    () => ({ tokens: ['user'], access: { roles, tokens: [namedToken('user')] } }),
+    /delete it there, or delete this entry/,
+  ],
+  ['a token with a shell variable', () => ({ tokens: ['$TOKEN'] }), /tokens\[0\].*written \$\{NAME\}/],
+  [
+    'a JWT secret with a template',
+    () => withJwt({ secret: '{{ lookup("env", "TRUNKLINE_JWT_SECRET") }}', roles: [] }),
+    /secret.*written \$\{NAME\}/,
+  ],
 ];
 
 for (const [what, settingsFor, line] of mistakes) {

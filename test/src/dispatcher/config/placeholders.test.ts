@@ -61,7 +61,8 @@ test('a malformed placeholder never becomes a password', () => {
     assert.match(problemsOf({ tokens: [token] }).join(), /placeholder/);
   }
   for (const token of ['$SECRET', '$(SECRET)', '%SECRET%', '{{ secret }}']) {
-    assert.match(load({ tokens: [token] }).warnings[0]!.message, /used literally/);
+    for (const secret of [{ tokens: [token] }, { token }]) assert.match(problemsOf(secret).join(), /used literally/);
+    assert.match(load({ dataDirectory: token }).warnings[0]!.message, /used literally/);
   }
   assert.equal(problemsOf({ tokens: [`\${EMPTY}`] }).length, 1);
 });

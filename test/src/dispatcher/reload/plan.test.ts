@@ -150,19 +150,17 @@ const token = (name: string, role: string, secret = name) => ({
   sha256: createHash('sha256').update(secret).digest('hex'),
 });
 
-test('a service that leaves its restrict rule behind is an effect and a warning', () => {
+test('a service that leaves its restrict rule behind for another service is an effect', () => {
   const roles = { customer: { subscribe: ['1000-1999'], restrict: { 1001: 'params.account == claims.sub' } } };
   const at = (code: number) => ({
     access: { roles, tokens: [token('ada', 'customer')] },
-    services: [{ code, name: 'balance' }],
+    services: [{ code, name: 'balance' }, { code: '1000-1005' }],
   });
   assert.deepEqual(accessTexts(at(1001), at(1010)), [
     'token "ada": no "restrict" rule applies any longer to balance (1010)',
   ]);
   assert.deepEqual(accessTexts(at(1001), at(2001)), ['token "ada": revoked subscribe on balance (2001)']);
   assert.deepEqual(accessTexts(at(2001), at(1001)), ['token "ada": granted subscribe on balance (1001)']);
-  assert.deepEqual(parse(at(1001)).warnings, []);
-  assert.match(parse(at(1010)).warnings[0]!.message, /"restrict" rule covers no live service/);
 });
 
 test('the plan names each credential that gains or loses access, and never a secret', () => {
@@ -198,15 +196,10 @@ test('an entry inside a served range grants nothing', () => {
   assert.deepEqual(accessTexts(beside(), beside({ code: 21 })), ['token "ada": granted subscribe on 21']);
 });
 
-test('a named token that is also a shared token gets a warning', () => {
-  const secret = 'shared-token-0123456789';
-  const { warnings } = parse({ tokens: [secret], access: { roles: { r: {} }, tokens: [token('ada', 'r', secret)] } });
-  assert.match(warnings.map(({ message }) => message).join(), /also in "tokens", so it keeps full access/);
-});
-
 test('a role can be narrowed, but not widened, while a listener waits for a restart', () => {
   const at = (host: string, role: object) =>
-    parse({ listen: [`tcp://${host}:7400`], access: { anonymous: 'role', roles: { role } } }).configuration;
+    parse({ listen: [`tcp://${host}:7400`], services: [{ code: 1 }], access: { anonymous: 'role', roles: { role } } })
+      .configuration;
   const role = { subscribe: [1, 2], restrict: { 1: 'params.a == 1' } };
   const change = (edit: object) => () => checkProtection(at('*', role), at('127.0.0.1', { ...role, ...edit }));
   for (const edit of [{ subscribe: [1] }, { filter: 'key == "a"' }]) assert.doesNotThrow(change(edit));
