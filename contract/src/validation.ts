@@ -37,7 +37,7 @@ export const isPromise = (value: unknown): value is Promise<never> =>
   typeof (value as Partial<Promise<unknown>> | null | undefined)?.then === 'function';
 
 function outputOf({ name }: Service, part: Part, result: SchemaResult): unknown {
-  if (result.issues === undefined) return result.value;
+  if (!result.issues) return result.value;
   const issues = Array.from(result.issues, ({ path = [], message }) => ({
     path: Array.from(path, (step) => (typeof step === 'object' ? step.key : step)),
     message,
