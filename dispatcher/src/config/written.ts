@@ -41,6 +41,7 @@ function redactedText(text: string, path: string): string {
   if (SECRET_PATHS.some((pattern) => pattern.test(path))) return HIDDEN;
   const hide = (_: string, before: string, secret: string) => before + (REFERENCE.test(secret) ? secret : HIDDEN);
   const url = text.replace(/^(\w+:\/\/)(.*)(?=@)/s, hide);
+  if (path === 'access.jwt.jwksUrl') return url.replace(/(\?)(.+)/s, hide);
   if (SOURCE_URLS.test(path)) return url.replace(/^(\w+:\/\/[^/?]*[/?])(.+)/s, hide);
   return /^(\w+:\/)?\//.test(url) ? url.replace(/([?&][^=&]*=)([^&]+)/g, hide) : url;
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proxyFromEnvironment } from '../../../dispatcher/dist/sources/process/network/agent.js';
+import { proxyFromEnvironment } from '../../../dispatcher/dist/forward-proxy.js';
 
 test('NO_PROXY exempts the addresses in a range, and ignores an invalid range', () => {
   const environment = { HTTP_PROXY: 'proxy:1', NO_PROXY: '10.0.0.0/8, fd00::/8,192.168.1.0/33,name/8,172.16.0.0/12' };

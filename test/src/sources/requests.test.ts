@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proxyFromEnvironment } from '../../../dispatcher/dist/sources/process/network/agent.js';
+import { proxyFromEnvironment } from '../../../dispatcher/dist/forward-proxy.js';
 import { requestedPause } from '../../../dispatcher/dist/sources/process/rate-limit.js';
 import fc from '../support/fast-check.js';
 import { SimulatedApi, type SimulatedRequest } from './simulated-api.js';

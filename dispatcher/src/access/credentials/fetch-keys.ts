@@ -1,5 +1,9 @@
+import { once } from 'node:events';
+import http, { type IncomingMessage } from 'node:http';
+import https from 'node:https';
 import { withTlsReasons } from '@trunkline/proto/internal/connect';
 import { createRemoteJWKSet, customFetch } from 'jose';
+import { isHttpProxy, proxyFromEnvironment } from '../../forward-proxy.js';
 import type { KeyProviderDefinition } from '../access.js';
 import { quoted } from '../authentication-error.js';
 import { isRemoteWithoutTls, withoutQuery } from './key-urls.js';
@@ -9,6 +13,8 @@ import { type PublicKey, usableKeys } from './public-keys.js';
 const MAX_DOCUMENT = 1024 * 1024;
 /** Maximum number of signing keys. A token without a key ID is checked against all of them. */
 const MAX_KEYS = 100;
+/** Closes a socket that waits for a proxy's tunnel, which aborting its request does not reach, in milliseconds. */
+const SOCKET_TIMEOUT = 5000;
 
 /**
  * Downloads the signing keys of an identity provider, after OpenID Connect discovery if no JWKS URL is configured.
@@ -20,6 +26,8 @@ export async function fetchKeys(provider: KeyProviderDefinition, signal: AbortSi
   });
   await keySet.reload();
   const keys = usableKeys(keySet.jwks()?.keys ?? []);
+  // A provider always has a key, so an empty set is a fault, and must not end every session.
+  if (keys.length === 0) throw new Error('the key set has no usable signing key');
   if (keys.length > MAX_KEYS) throw new Error(`the key set has more than ${MAX_KEYS} signing keys`);
   return keys;
 }
@@ -42,20 +50,33 @@ async function discover({ url: issuer, privateNetwork }: KeyProviderDefinition, 
 /** Downloads a JSON document. Redirects are not followed, because they could lead to an unencrypted address. */
 async function download(url: URL, signal: AbortSignal): Promise<unknown> {
   try {
-    const headers = { accept: 'application/json, application/jwk-set+json' };
-    const response = await fetch(url, { signal, headers, redirect: 'manual' });
-    if (response.status === 200) return JSON.parse(await textOf(response));
-    await response.body?.cancel();
-    throw new Error(`HTTP status ${response.status}`);
+    const response = await get(url, signal);
+    if (response.statusCode === 200) return JSON.parse(await textOf(response));
+    response.destroy();
+    throw new Error(`HTTP status ${response.statusCode}`);
   } catch (error) {
-    throw new Error(`${withoutQuery(url)}: ${describe(error as Error)}`);
+    throw new Error(`${withoutQuery(url)}: ${describe(signal.aborted ? signal.reason : error)}`);
   }
 }
 
-async function textOf({ body }: Response): Promise<string> {
+/** Uses the same proxy as a source would. The global `fetch` can only have one for the whole process. */
+async function get(url: URL, signal: AbortSignal): Promise<IncomingMessage> {
+  const proxy = proxyFromEnvironment(url, process.env);
+  if (proxy !== undefined && !isHttpProxy(proxy))
+    throw new Error('the proxy in the environment is not an HTTP proxy; add this host to NO_PROXY');
+  const client = url.protocol === 'https:' ? https : http;
+  const agent = new client.Agent({ proxyEnv: { HTTP_PROXY: proxy, HTTPS_PROXY: proxy }, timeout: SOCKET_TIMEOUT });
+  const headers = { accept: 'application/json, application/jwk-set+json', 'user-agent': 'trunkline' };
+  // An error after the response has begun also fails the reading of the body.
+  const request = client.get(url, { agent, headers, signal }).on('error', () => {});
+  const [response] = await once(request, 'response', { signal });
+  return response;
+}
+
+async function textOf(body: IncomingMessage): Promise<string> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+  for await (const chunk of body as AsyncIterable<Uint8Array>) {
     bytes += chunk.length;
     if (bytes > MAX_DOCUMENT) throw new Error(`the response is larger than ${MAX_DOCUMENT} bytes`);
     chunks.push(chunk);
@@ -63,8 +84,8 @@ async function textOf({ body }: Response): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-function describe(error: Error): string {
+function describe(error: NodeJS.ErrnoException): string {
   if (error instanceof SyntaxError) return 'the response is not JSON';
-  const cause = error.cause as NodeJS.ErrnoException | undefined;
-  return withTlsReasons(cause?.message || cause?.code || error.message);
+  // The error of a tunnel quotes the URL of the proxy, which can contain a password.
+  return withTlsReasons((error.message || String(error.code)).replaceAll(/\/\/\S*@/g, '//'));
 }

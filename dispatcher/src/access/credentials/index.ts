@@ -67,9 +67,14 @@ export class Credentials implements CredentialTools {
         throw new AuthenticationError(`${message}: ${problem}`, { message, retryable: true });
       }
       if (keys !== tried) return verifyJwt(token, keys, definition);
-      throw problem === ''
-        ? error
-        : new AuthenticationError(`${error.reason}, and refreshing the keys failed: ${problem}`);
+      if (problem === '') throw error;
+      // The provider may have a new key that the dispatcher cannot see yet.
+      const message =
+        "the token's key is unknown, and the dispatcher cannot fetch the identity provider's signing keys";
+      throw new AuthenticationError(`${error.reason}, and refreshing the keys failed: ${problem}`, {
+        message,
+        retryable: true,
+      });
     }
   }
 

@@ -1,4 +1,3 @@
-import util from 'node:util';
 import type { KeyProviderDefinition, KeyWatcher } from '../access.js';
 import { isSameKey, type PublicKey } from './public-keys.js';
 
@@ -27,7 +26,7 @@ export class ProviderKeys {
   /** Downloads the keys, or joins the download in progress. Never rejects. */
   refresh(): Promise<void> {
     if (this.download === undefined) {
-      const abort = controllerForFetch();
+      const abort = new AbortController();
       this.download = { abort, done: this.run(abort) };
     }
     return this.download.done;
@@ -83,15 +82,5 @@ export class ProviderKeys {
     this.keys = keys;
     this.problem = '';
     if (isWithdrawn) this.watcher.keysWithdrawn();
-  }
-}
-
-/** jsdom replaces the global `AbortController` with one whose signals `fetch` rejects. */
-function controllerForFetch(): AbortController {
-  try {
-    return util.transferableAbortController();
-  } catch {
-    // Other runtimes may lack this function.
-    return new AbortController();
   }
 }

@@ -1,3 +1,4 @@
+import type { JwtDefinition } from '../../access/access.js';
 import type { Configuration } from '../../routing/configuration.js';
 
 /** Placeholder for redacted secrets. */
@@ -30,6 +31,16 @@ function sourcesOf({ sources }: NonNullable<Configuration['sources']>): object {
   );
 }
 
+function jwtOf({ secret, provider, ...jwt }: JwtDefinition): object {
+  return {
+    ...jwt,
+    keys: HIDDEN,
+    ...(secret && { secret: HIDDEN }),
+    // The query can contain an API key.
+    ...(provider && { provider: { ...provider, url: provider.url.replace(/\?.*/s, `?${HIDDEN}`) } }),
+  };
+}
+
 function sectionsOf({ access, amqp, curve, http, modules, ...rest }: Configuration): object {
   const withoutOptions = (list: Configuration['modules']['sendHandlers']) =>
     list.map(({ name, path }) => ({ name, path }));
@@ -58,10 +69,7 @@ function sectionsOf({ access, amqp, curve, http, modules, ...rest }: Configurati
             roles: access.roles,
             tokens: access.tokens.map(({ name, role }) => ({ name, role })),
             users: (access.users ?? []).map(({ passwordHash: _, ...user }) => user),
-            jwt:
-              access.jwt === undefined
-                ? null
-                : { ...access.jwt, keys: HIDDEN, ...(access.jwt.secret && { secret: HIDDEN }) },
+            jwt: access.jwt === undefined ? null : jwtOf(access.jwt),
             anonymous: access.anonymous ?? null,
           },
     auditFile: rest.auditFile ?? null,

@@ -1,19 +1,25 @@
 import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import type { RequestListener } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import amqp from 'amqplib';
 import { SignJWT } from 'jose';
 import { temporaryFolder } from '../../support/cli-daemon.js';
-import { KeyServer, SigningKey } from '../../support/identity-provider.js';
+import { ISSUER, KeyServer, SigningKey, serve } from '../../support/identity-provider.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { until } from '../../support/wait.js';
 
-const roles = { viewer: { amqp: 'all', admin: ['view'] }, auditor: { admin: ['audit'] } };
+const roles = {
+  viewer: { amqp: 'all', admin: ['view'] },
+  auditor: { admin: ['audit'] },
+  deployer: { admin: ['reload'] },
+};
 const key = new SigningKey('one');
 const inSeconds = (seconds: number) => Date.now() / 1000 + seconds;
 
@@ -196,6 +202,7 @@ test('keeps the cached keys when the provider answers wrongly, also across a rel
     [answer({ issuer: server.url, jwks_uri: 'data:,' }), /not an https URL/],
     [answer({ issuer: server.url, jwks_uri: 'http://id.invalid/keys' }), /id.invalid.*not an https URL/],
     [answer({ issuer: server.url, jwks_uri: `${server.url}/keys` }), /malformed/],
+    [answer({ issuer: server.url, jwks_uri: `${server.url}/keys`, keys: [] }), /no usable signing key/],
   ];
   for (const [fault, expected] of faults) {
     server.fault = fault;
@@ -217,6 +224,64 @@ test('starts while the provider is down, and lets waiting clients in once it is 
   await until(() => local.dispatcher.core.audit.results.get('UNAUTHENTICATED')! > 1, 'the client is rejected');
   server.fault = undefined;
   await (await connecting).close();
+});
+
+test('a token with a new key waits for the end of an outage', async (t) => {
+  const server = await KeyServer.start(t, key);
+  const { local, status } = await start(t, { ...server.settings, jwksCooldown: '50ms' });
+  assert.equal(await status(key.sign()), 200);
+  const next = new SigningKey('next');
+  server.keys.push(next.jwk);
+  server.fault = (request) => request.destroy();
+  const connecting = connect(local.address, { ...quiet, token: next.sign() });
+  await until(() => local.dispatcher.core.audit.results.get('UNAUTHENTICATED')! > 0, 'the client is rejected');
+  server.fault = undefined;
+  await (await connecting).close();
+});
+
+/** Makes a server of the test the only proxy of this process. */
+function useProxy(t: TestContext, url: string): void {
+  const { env } = process;
+  const others = Object.entries(env).filter(([name]) => !/_proxy$/i.test(name));
+  process.env = { ...Object.fromEntries(others), ALL_PROXY: url };
+  t.after(() => void Object.assign(process, { env }));
+}
+
+test('fetches the keys through the proxy of the environment, except from loopback', async (t) => {
+  const requested: unknown[] = [];
+  const proxy = await serve(t, (request, response) => {
+    requested.push(request.url);
+    response.end(JSON.stringify({ keys: [key.jwk] }));
+  });
+  useProxy(t, proxy.url);
+  const remote = { jwksUrl: 'http://id.invalid/keys', issuer: ISSUER, privateNetwork: true };
+  for (const jwt of [remote, (await KeyServer.start(t, key)).settings])
+    assert.equal(await (await start(t, jwt)).status(key.sign()), 200);
+  assert.deepEqual(requested, [remote.jwksUrl]);
+});
+
+test("asks the proxy for a tunnel to an https provider, and never logs the proxy's password", async (t) => {
+  const tunnels: unknown[] = [];
+  const proxy = createServer().listen(0, '127.0.0.1');
+  t.after(() => proxy.close());
+  proxy.on('connect', ({ url, headers }, socket) => {
+    tunnels.push([url, headers['proxy-authorization']]);
+    socket.on('error', () => {}).end('HTTP/1.1 403 Forbidden\r\n\r\n');
+  });
+  await once(proxy, 'listening');
+  useProxy(t, `http://ada:PASSWORD@127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  const { local, reason } = await start(t, { jwksUrl: 'https://id.invalid/keys', issuer: ISSUER });
+  assert.match(await reason(key.sign()), /not been able to fetch.*403/);
+  assert.deepEqual(tunnels[0], ['id.invalid:443', `Basic ${btoa('ada:PASSWORD')}`]);
+  assert.doesNotMatch(JSON.stringify(local.logged), /PASSWORD/);
+});
+
+test('the configuration view hides the query of jwksUrl', async (t) => {
+  const { url } = await serve(t, (_, response) => response.end(JSON.stringify({ keys: [key.jwk] })));
+  const { request } = await start(t, { jwksUrl: `${url}/keys?APIKEY&key=APIKEY`, issuer: ISSUER });
+  const view = await (await request(key.sign({ role: 'deployer' }), '/api/configuration')).text();
+  assert.ok(view.includes(`"url":"${url}/keys?(hidden)"`), view);
+  assert.doesNotMatch(view, /APIKEY/);
 });
 
 test('rejects JWT settings without exactly one usable source of keys', () => {

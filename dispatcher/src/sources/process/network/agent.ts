@@ -1,15 +1,12 @@
 import { type ClientRequest, Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import { BlockList, isIP, type Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
+import { isHttpProxy, proxyFromEnvironment, SECURE } from '../../../forward-proxy.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import { SourceError } from '../source.js';
-
-const SECURE = ['https:', 'wss:'];
-/** A proxy would reach its own host at these addresses. */
-const LOOPBACK = ['localhost', '127.0.0.0/8', '::1'];
 
 /** An idle connection is closed before most servers close it, so that a request does not meet a closing connection, in ms. */
 const IDLE_TIMEOUT = 4000;
@@ -17,39 +14,6 @@ const IDLE_TIMEOUT = 4000;
 const ADDRESS_TIMEOUT = 2000;
 /** Interval at which a request that waits for its tunnel is checked, in ms. Without a socket, its abort emits no event. */
 const CHECK_EVERY = 250;
-
-type Environment = Readonly<Record<string, string | undefined>>;
-
-/** Whether a host is an IP address in a range such as `10.0.0.0/8`. Like curl, this does not resolve a name. */
-function isInRange(host: string, range: string): boolean {
-  const [, network = '', prefix] = /^\[?([^/\]]+)\]?\/(\d+)$/.exec(range) ?? [];
-  const version = isIP(host);
-  if (version === 0 || isIP(network) !== version || Number(prefix) > (version === 4 ? 32 : 128)) return false;
-  const family = version === 4 ? 'ipv4' : 'ipv6';
-  const list = new BlockList();
-  list.addSubnet(network, Number(prefix), family);
-  return list.check(host, family);
-}
-
-/** Returns the proxy that the environment names for a URL, by the rules of curl. A loopback address has none. */
-export function proxyFromEnvironment({ protocol, hostname, port }: URL, environment: Environment): string | undefined {
-  const read = (name: string) => environment[name] || environment[name.toUpperCase()] || undefined;
-  const isSecure = SECURE.includes(protocol);
-  const host = hostname.replace(/^\[|\]$/g, '');
-  const isExempt = (entry: string) => {
-    const [, name = entry, only] = /^(\[.*\]|[^:]*):(\d+)$/.exec(entry) ?? [];
-    const domain = name.replace(/^\*?\.|^\[|\]$/g, '');
-    const isSamePort = only === undefined || only === (port || (isSecure ? '443' : '80'));
-    return entry === '*' || isInRange(host, entry) || (isSamePort && (host === domain || host.endsWith(`.${domain}`)));
-  };
-  const listed =
-    read('no_proxy')
-      ?.toLowerCase()
-      .split(/[\s,]+/) ?? [];
-  if ([...LOOPBACK, ...listed].some(isExempt)) return undefined;
-  const proxy = read(isSecure ? 'https_proxy' : 'http_proxy') ?? read('all_proxy');
-  return proxy === undefined || proxy.includes('://') ? proxy : `http://${proxy}`;
-}
 
 /** The connection pools of one source, which apply its `tls` and `proxy`. */
 export class Agents {
@@ -79,7 +43,7 @@ export class Agents {
 function createAgent(protocol: string, proxy: string | undefined): HttpAgent {
   const options = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamilyAttemptTimeout: ADDRESS_TIMEOUT };
   if (proxy === undefined) return SECURE.includes(protocol) ? new HttpsAgent(options) : new HttpAgent(options);
-  if (!/^https?:\/\//.test(proxy) || !URL.canParse(proxy)) {
+  if (!isHttpProxy(proxy)) {
     throw new SourceError('the proxy in the environment is not an HTTP proxy; set "proxy" for this source', true);
   }
   // Many proxies allow CONNECT only for the port of HTTPS.
