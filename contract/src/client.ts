@@ -33,7 +33,7 @@ export class ContractClient extends ContractCaller implements AsyncDisposable {
   ): Consumer {
     const code = codeOf(service, 'consume', ['queue']);
     if (typeof handler !== 'function')
-      throw new TrunklineError('OPTION_INVALID', 'consume needs a handler as its third argument, after the options');
+      throw TrunklineError.ofCall('OPTION_INVALID', 'consume needs a handler as its third argument, after the options');
     const {
       group = DEFAULT_GROUP,
       ack,

@@ -20,10 +20,10 @@ export function shown(value: unknown): string {
  * @internal
  */
 export function text(name: string, value: unknown): string {
-  if (typeof value !== 'string') throw new TrunklineError('OPTION_INVALID', `${name} must be a string`);
+  if (typeof value !== 'string') throw TrunklineError.ofCall('OPTION_INVALID', `${name} must be a string`);
   if (isWellFormed(value)) return value;
   const why = 'contains a lone surrogate: check whether it was truncated in the middle of a character';
-  throw new TrunklineError('OPTION_INVALID', `${name} ${why}`);
+  throw TrunklineError.ofCall('OPTION_INVALID', `${name} ${why}`);
 }
 
 /**
@@ -34,5 +34,8 @@ export function text(name: string, value: unknown): string {
 export function integer(name: string, value: unknown, min: number, max: number): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
   const what = typeof value === 'string' ? 'the string ' : '';
-  throw new TrunklineError('OPTION_INVALID', `${name} must be an integer ${min}..${max}, not ${what}${shown(value)}`);
+  throw TrunklineError.ofCall(
+    'OPTION_INVALID',
+    `${name} must be an integer ${min}..${max}, not ${what}${shown(value)}`,
+  );
 }

@@ -102,7 +102,7 @@ function checkShared(connection: Connection, options: Lenient<ConnectOptions>, l
   const original = openedWith.get(connection);
   const why = 'on a shared connection: pass it to the first connect';
   if (options.curve !== undefined && original?.curve === undefined)
-    throw new TrunklineError('OPTION_INVALID', `the option curve has no effect ${why}`);
+    throw TrunklineError.ofCall('OPTION_INVALID', `the option curve has no effect ${why}`);
   for (const name of CONNECTION_OPTIONS)
     if (options[name] !== undefined && !isSame(options[name], original?.[name])) known.ignored(name, why, log);
 }
@@ -156,7 +156,10 @@ export function sessionLimits(given: Lenient<Partial<SessionLimits>> = {}): Sess
 
 function between(name: string, value: unknown, low: number, high: number): number {
   if (Number.isInteger(value) && (value as number) >= low && (value as number) <= high) return value as number;
-  throw new TrunklineError('OPTION_INVALID', `${name} must be an integer from ${low} to ${high}, not ${shown(value)}`);
+  throw TrunklineError.ofCall(
+    'OPTION_INVALID',
+    `${name} must be an integer from ${low} to ${high}, not ${shown(value)}`,
+  );
 }
 
 function shuffled(addresses: readonly string[], random: Random): string[] {
@@ -186,14 +189,14 @@ export function connectionOf(
   known.check(options, log);
   if (timeoutMs !== undefined) between('timeoutMs', timeoutMs, 1, MAX_DELAY);
   if (onWaiting !== undefined && typeof onWaiting !== 'function') {
-    throw new TrunklineError('OPTION_INVALID', 'onWaiting must be a function');
+    throw TrunklineError.ofCall('OPTION_INVALID', 'onWaiting must be a function');
   }
   if (target instanceof Connection) {
     checkShared(target.self, options, log);
     return target.self;
   }
   const addresses = (typeof target === 'string' ? [target] : [...target]).map((address) => {
-    if (typeof address !== 'string') throw new TrunklineError('ADDRESS_INVALID', 'an address must be a string');
+    if (typeof address !== 'string') throw TrunklineError.ofCall('ADDRESS_INVALID', 'an address must be a string');
     return absolute(address);
   });
   if (options.curve !== undefined) {

@@ -117,11 +117,11 @@ export function proverOf({
 function transportOf({ transport, curve }: Lenient<ConnectOptions>): Transport & { close(): Promise<void> } {
   if (curve === undefined) return transport ?? openTransport();
   if (transport !== undefined)
-    throw new TrunklineError('OPTION_INVALID', 'the options curve and transport cannot be combined');
+    throw TrunklineError.ofCall('OPTION_INVALID', 'the options curve and transport cannot be combined');
   const { serverKey, publicKey, secretKey } = curve;
-  if (serverKey === undefined) throw new TrunklineError('OPTION_INVALID', 'curve.serverKey is required');
+  if (serverKey === undefined) throw TrunklineError.ofCall('OPTION_INVALID', 'curve.serverKey is required');
   if ((publicKey === undefined) !== (secretKey === undefined)) {
-    throw new TrunklineError('OPTION_INVALID', 'curve.publicKey and curve.secretKey must be set together');
+    throw TrunklineError.ofCall('OPTION_INVALID', 'curve.publicKey and curve.secretKey must be set together');
   }
   const pair = publicKey === undefined || secretKey === undefined ? curveKeyPair() : { publicKey, secretKey };
   const given = typeof serverKey === 'function' ? (address: string) => keyFor(serverKey, address) : serverKey;

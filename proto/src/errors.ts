@@ -54,6 +54,12 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 /**
+ * The key of a property that marks the errors with which a call of an SDK fails. All copies of this module share it.
+ * @internal
+ */
+export const FAILED_CALL = Symbol.for('trunkline.failedCall');
+
+/**
  * The error type of all Trunkline packages. Branch on `code` and `retryable`, because `message` is meant for humans and
  * may change.
  */
@@ -83,6 +89,14 @@ export class TrunklineError extends Error {
     this.retryable = more.retryable ?? false;
     this.position = more.position;
     this.exit = more.exit;
+  }
+
+  /**
+   * Returns an error for a call of an SDK. If it escapes a provider's handler, the handler's subscribers do not get it.
+   * @internal
+   */
+  static ofCall(...given: ConstructorParameters<typeof TrunklineError>): TrunklineError {
+    return Object.defineProperty(new TrunklineError(...given), FAILED_CALL, { value: true });
   }
 
   static {
@@ -127,7 +141,7 @@ export function incompleteAnswer(reason: string): TrunklineError {
     reason === 'overflow'
       ? ['SLOW_CONSUMER', 'responses were dropped because the subscriber fell behind, or exceed its maxMessage']
       : ['SESSION_LOST', 'responses were lost, or the provider started over'];
-  return new TrunklineError(code, `the answer is incomplete: ${cause}`, { retryable: true });
+  return TrunklineError.ofCall(code, `the answer is incomplete: ${cause}`, { retryable: true });
 }
 
 /**
@@ -135,5 +149,5 @@ export function incompleteAnswer(reason: string): TrunklineError {
  * @internal
  */
 export function hiddenResult(): TrunklineError {
-  return new TrunklineError('FORBIDDEN', "the role's filter hides the final response");
+  return TrunklineError.ofCall('FORBIDDEN', "the role's filter hides the final response");
 }

@@ -4,7 +4,7 @@ export { integer, shown, text } from './checks.js';
 export { claimAt } from './claim-at.js';
 export { closest } from './closest.js';
 export { Emitter, type EventMap, isThenable } from './emitter.js';
-export { errorCodes, hiddenResult, incompleteAnswer, knownCode } from './errors.js';
+export { errorCodes, FAILED_CALL, hiddenResult, incompleteAnswer, knownCode } from './errors.js';
 export { type FaultListener, reportFault } from './fault.js';
 export { Fifo } from './fifo.js';
 export { IdMap } from './id-map.js';

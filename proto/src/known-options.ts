@@ -38,7 +38,7 @@ export class KnownOptions<Options extends object> {
     const { isCritical } = this;
     if (isCritical !== undefined && value !== undefined && value !== false) {
       if (isCritical(name) || isCritical(closest(name, this.names) ?? name)) {
-        throw new TrunklineError('OPTION_INVALID', `${this.method} has no option ${name}${this.hint(name)}`);
+        throw TrunklineError.ofCall('OPTION_INVALID', `${this.method} has no option ${name}${this.hint(name)}`);
       }
     }
     if (this.isNew(name, log)) log.warn({ method: this.method }, `unknown option ${name}${this.hint(name)}`);

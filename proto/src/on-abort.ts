@@ -8,7 +8,7 @@ const listeners = new WeakMap<AbortSignal, Set<() => void>>();
  * @internal
  */
 export function aborted(signal: AbortSignal): TrunklineError {
-  return new TrunklineError('ABORTED', undefined, { cause: signal.reason });
+  return TrunklineError.ofCall('ABORTED', undefined, { cause: signal.reason });
 }
 
 /**

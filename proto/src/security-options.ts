@@ -12,5 +12,5 @@ export function checkCurveAddresses(addresses: readonly string[]): void {
   const web = addresses.find((address) => /^wss?:/.test(address));
   if (web === undefined) return;
   const text = `curve applies only to tcp:// and ipc:// addresses, not to ${withoutCredentials(web)}: remove it, and use wss:// for encryption`;
-  throw new TrunklineError('OPTION_INVALID', text);
+  throw TrunklineError.ofCall('OPTION_INVALID', text);
 }

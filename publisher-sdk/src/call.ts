@@ -8,7 +8,7 @@ import type { Handler, Subscription } from './subscription.js';
  * Answers one call with the value that it returns or resolves with. Undefined is an empty body, and `response` adds
  * metadata. A function, generator or stream fails the call with BODY_INVALID.
  *
- * Callers receive the code and message of a thrown TrunklineError, and HANDLER_FAILED for any other error.
+ * Callers receive the code and message of a TrunklineError that the handler creates, and otherwise HANDLER_FAILED.
  */
 export type CallHandler = (call: ProvidedCall) => unknown;
 

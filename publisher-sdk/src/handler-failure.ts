@@ -1,10 +1,10 @@
-import { type ErrorCode, messageOf, TrunklineError } from '@trunkline/proto/internal';
+import { type ErrorCode, FAILED_CALL, messageOf, TrunklineError } from '@trunkline/proto/internal';
 
 /** Longest error message that subscribers receive. A message beyond the dispatcher's size limit would end the session. */
 const MAX_MESSAGE = 8192;
 
-/** Codes with which a call of an SDK fails. A handler that throws one has not refused its request on purpose. */
-const FAILED_CALLS: readonly ErrorCode[] = [
+/** Codes of failures. A handler that throws one has not refused its request on purpose. */
+const FAILURES: readonly ErrorCode[] = [
   'BODY_INVALID',
   'META_INVALID',
   'MESSAGE_TOO_LARGE',
@@ -29,12 +29,15 @@ export interface HandlerFailure {
 /** Never throws, whatever the handler has thrown. */
 export function handlerFailure(thrown: unknown, service: number): HandlerFailure {
   const sent = sendable(thrown);
-  if (sent !== undefined) {
-    return { sent, reported: thrown as TrunklineError, isRefusal: !FAILED_CALLS.includes(sent.code) };
+  if (sent !== undefined && !Reflect.has(thrown as object, FAILED_CALL)) {
+    return { sent, reported: thrown as TrunklineError, isRefusal: !FAILURES.includes(sent.code) };
   }
   const text = `the handler of service ${service} failed: ${messageOf(thrown)}`;
   const reported = new TrunklineError('HANDLER_FAILED', text, { cause: thrown });
-  return { sent: new TrunklineError('HANDLER_FAILED'), reported, isRefusal: false };
+  // The handler's own call concerns other services and hosts. Its subscribers learn only whether a retry can help, and
+  // that the outcome is unknown if the handler does not know it either.
+  const code = sent?.code === 'OUTCOME_UNKNOWN' ? sent.code : 'HANDLER_FAILED';
+  return { sent: new TrunklineError(code, undefined, { retryable: sent?.retryable }), reported, isRefusal: false };
 }
 
 /** Returns a copy of a TrunklineError that the protocol can carry, and that subscribers cannot take for a success. */

@@ -1,4 +1,4 @@
-import { type Lenient, type Meta, TrunklineError, textOf } from '@trunkline/proto/internal';
+import { FAILED_CALL, type Lenient, type Meta, TrunklineError, textOf } from '@trunkline/proto/internal';
 import type { UnconfirmedPublish } from './publish-backlog.js';
 
 /** One message passed to `provider.publishMany()`: a body and its metadata. */
@@ -21,6 +21,7 @@ export class PublishManyError extends TrunklineError {
       retryable: first.retryable,
       cause: first,
     });
+    Object.defineProperty(this, FAILED_CALL, { value: true });
   }
 }
 
@@ -85,7 +86,7 @@ export class Batch {
       if (!entry.settled) this.open.add(entry);
     } catch (error) {
       // Encoding can fail despite the earlier validation, because the caller may have modified the message since then.
-      settled(error instanceof TrunklineError ? error : new TrunklineError('BODY_INVALID', textOf(error)));
+      settled(error instanceof TrunklineError ? error : TrunklineError.ofCall('BODY_INVALID', textOf(error)));
     }
   }
 

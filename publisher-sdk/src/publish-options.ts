@@ -54,10 +54,10 @@ export function timeoutOf({ timeoutMs = DEFAULT_TIMEOUT }: Lenient<PublishOption
 export function hasId({ id }: Lenient<Partial<Meta>>): boolean {
   if (id === undefined) return false;
   if (typeof id === 'string' && id !== '' && id.length <= MAX_MESSAGE_ID) return true;
-  throw new TrunklineError('META_INVALID', `id must be a string of 1 to ${MAX_MESSAGE_ID} characters`);
+  throw TrunklineError.ofCall('META_INVALID', `id must be a string of 1 to ${MAX_MESSAGE_ID} characters`);
 }
 
 /** @throws TrunklineError ABORTED */
 export function checkSignal(signal: AbortSignal | undefined): void {
-  if (signal?.aborted) throw new TrunklineError('ABORTED', undefined, { cause: signal.reason });
+  if (signal?.aborted) throw TrunklineError.ofCall('ABORTED', undefined, { cause: signal.reason });
 }

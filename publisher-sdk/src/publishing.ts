@@ -92,7 +92,7 @@ export class Publishing {
       };
       const entry = this.add(code, body, options, timeout, stored, failed);
       done = onAbort(signal, () =>
-        this.fail(entry, new TrunklineError('ABORTED', outcomeMessage(entry), { cause: signal.reason })),
+        this.fail(entry, TrunklineError.ofCall('ABORTED', outcomeMessage(entry), { cause: signal.reason })),
       );
     });
   }
@@ -117,14 +117,14 @@ export class Publishing {
     const timeout = timeoutOf(options);
     const { signal } = options;
     checkSignal(signal);
-    if (!Array.isArray(messages)) throw new TrunklineError('OPTION_INVALID', 'messages must be an array');
+    if (!Array.isArray(messages)) throw TrunklineError.ofCall('OPTION_INVALID', 'messages must be an array');
     if (options.id !== undefined) {
-      throw new TrunklineError('OPTION_INVALID', 'set id on each message: messages that share an ID are duplicates');
+      throw TrunklineError.ofCall('OPTION_INVALID', 'set id on each message: messages that share an ID are duplicates');
     }
     this.backlog(code);
     for (const message of messages) {
       if (typeof message !== 'object' || message === null) {
-        throw new TrunklineError('OPTION_INVALID', 'a message must be an object');
+        throw TrunklineError.ofCall('OPTION_INVALID', 'a message must be an object');
       }
       // The keys of a bare array or byte body are its indexes.
       if (!(Symbol.iterator in message)) knownInMessage.check(message, this.log);
@@ -147,9 +147,9 @@ export class Publishing {
       const cause = { cause: signal!.reason };
       this.batches.delete(batch);
       for (const entry of batch.entries) {
-        this.settle(entry)?.failed(new TrunklineError('ABORTED', outcomeMessage(entry), cause));
+        this.settle(entry)?.failed(TrunklineError.ofCall('ABORTED', outcomeMessage(entry), cause));
       }
-      batch.refuseRest(new TrunklineError('ABORTED', NOT_SENT, cause));
+      batch.refuseRest(TrunklineError.ofCall('ABORTED', NOT_SENT, cause));
       this.shift();
     };
     const unlisten = signal && onAbort(signal, abort);
@@ -205,13 +205,13 @@ export class Publishing {
   private checkCapacity(): void {
     if (this.hasCapacity) return;
     const message = `${this.count} messages are already unconfirmed: await drained() before publishing more`;
-    throw new TrunklineError('LIMIT_EXCEEDED', message, { retryable: true });
+    throw TrunklineError.ofCall('LIMIT_EXCEEDED', message, { retryable: true });
   }
 
   private checkSize(length: number): void {
     const max = this.session?.peerMaxMessage;
     if (max === undefined || length <= max) return;
-    throw new TrunklineError(
+    throw TrunklineError.ofCall(
       'MESSAGE_TOO_LARGE',
       `the message is ${length} bytes, but the dispatcher accepts at most ${max}`,
     );
@@ -349,7 +349,7 @@ export class Publishing {
         if (entry.end - entry.start > session.peerMaxMessage) {
           const max = session.peerMaxMessage;
           this.settle(entry)?.failed(
-            new TrunklineError(
+            TrunklineError.ofCall(
               'MESSAGE_TOO_LARGE',
               `the message is too large: the dispatcher accepts at most ${max} bytes`,
             ),
@@ -402,7 +402,7 @@ export class Publishing {
         this.settle(backlog.at(number))?.stored(number + shift, duplicate);
     }
     for (const { first, count, code, message, retryable } of refused) {
-      const error = new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, { retryable });
+      const error = TrunklineError.ofCall(knownCode(code, 'REFUSED'), message || undefined, { retryable });
       const end = Math.min(first + count, backlog.end);
       for (let number = Math.max(first, backlog.first); number < end; number++)
         this.settle(backlog.at(number))?.failed(error);
@@ -437,7 +437,7 @@ export class Publishing {
     let next = Number.POSITIVE_INFINITY;
     for (const backlog of this.backlogs.values()) {
       for (const entry of backlog.open()) {
-        if (entry.deadline <= now) this.settle(entry)?.failed(new TrunklineError('TIMEOUT', outcomeMessage(entry)));
+        if (entry.deadline <= now) this.settle(entry)?.failed(TrunklineError.ofCall('TIMEOUT', outcomeMessage(entry)));
         else next = Math.min(next, entry.deadline);
       }
     }
@@ -445,7 +445,7 @@ export class Publishing {
       if (batch.deadline > now) next = Math.min(next, batch.deadline);
       else {
         this.batches.delete(batch);
-        batch.refuseRest(new TrunklineError('TIMEOUT', NOT_SENT));
+        batch.refuseRest(TrunklineError.ofCall('TIMEOUT', NOT_SENT));
       }
     }
     this.shift();
@@ -459,12 +459,13 @@ export class Publishing {
     this.closedBy = reason;
     for (const backlog of this.backlogs.values()) {
       for (const entry of backlog.open()) {
-        const error = new TrunklineError('DISCONNECTED', outcomeMessage(entry), { cause: reason });
+        const error = TrunklineError.ofCall('DISCONNECTED', outcomeMessage(entry), { cause: reason });
         this.settle(entry)?.failed(error);
       }
       backlog.shift();
     }
-    for (const batch of this.batches) batch.refuseRest(new TrunklineError('DISCONNECTED', NOT_SENT, { cause: reason }));
+    for (const batch of this.batches)
+      batch.refuseRest(TrunklineError.ofCall('DISCONNECTED', NOT_SENT, { cause: reason }));
     this.batches.clear();
     this.context?.timers.stop(this.timer);
     for (const { reject } of this.waiters.splice(0)) reject(reason);

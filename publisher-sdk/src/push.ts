@@ -59,7 +59,8 @@ export function push(
 ): Promise<PushResult> {
   try {
     const send = (provider as unknown as Partial<Record<symbol, Send>> | undefined)?.[SEND_PUSH];
-    if (send === undefined) throw new TrunklineError('OPTION_INVALID', 'the first argument of push must be a provider');
+    if (send === undefined)
+      throw TrunklineError.ofCall('OPTION_INVALID', 'the first argument of push must be a provider');
     return send.call(provider, code, body, options);
   } catch (error) {
     return Promise.reject(error);

@@ -85,7 +85,7 @@ export class Pushing {
   /** @throws TrunklineError OPTION_INVALID, PARAMS_INVALID, META_INVALID, BODY_INVALID, ABORTED or LIMIT_EXCEEDED */
   push(code: number, body: unknown, options: Lenient<PushOptions>): Promise<PushResult> {
     if (typeof options !== 'object' || options === null)
-      throw new TrunklineError('OPTION_INVALID', `the options of push must be an object, not ${shown(options)}`);
+      throw TrunklineError.ofCall('OPTION_INVALID', `the options of push must be an object, not ${shown(options)}`);
     known.check(options, this.log);
     const { timeoutMs = DEFAULT_TIMEOUT, signal } = options;
     integer('code', code, 1, 0xffffffff);
@@ -130,7 +130,7 @@ export class Pushing {
     const bytes = this.unsentBytes + this.unansweredBytes;
     if (count < MAX_UNCONFIRMED && bytes < MAX_UNCONFIRMED_BYTES) return;
     const message = `${count} pushes of ${bytes} bytes are already in progress: await some before pushing more`;
-    throw new TrunklineError('LIMIT_EXCEEDED', message, { retryable: true });
+    throw TrunklineError.ofCall('LIMIT_EXCEEDED', message, { retryable: true });
   }
 
   /** Sends the waiting pushes for which there is a session with room. */
@@ -157,7 +157,7 @@ export class Pushing {
     const length = HEADER_BYTES + bytes.length;
     if (length > session.peerMaxMessage) {
       const message = `the event and its params take ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
-      push.settle(new TrunklineError('MESSAGE_TOO_LARGE', message));
+      push.settle(TrunklineError.ofCall('MESSAGE_TOO_LARGE', message));
       return;
     }
     this.unanswered.set(++this.lastNumber, push);
@@ -174,7 +174,7 @@ export class Pushing {
     this.unanswered.delete(number);
     this.unansweredBytes -= push.bytes;
     const fields = session.decode(payload.pushed, batch, at);
-    if (fields === undefined) push.settle(new TrunklineError('DISCONNECTED', UNANSWERED, { retryable: true }));
+    if (fields === undefined) push.settle(TrunklineError.ofCall('DISCONNECTED', UNANSWERED, { retryable: true }));
     else push.settle(outcomeOf(fields));
     // Refilling half of the window at once saves a scan of the map's deleted entries for each answer.
     if (this.unanswered.size <= MAX_UNANSWERED / 2) this.send();
@@ -190,20 +190,21 @@ export class Pushing {
   /** Rejects all pushes in progress, because no result can arrive after the provider has closed. */
   close(cause: TrunklineError): void {
     this.abandon({ cause });
-    for (const push of this.unsent.keys()) push.settle(new TrunklineError('DISCONNECTED', NOT_SENT, { cause }));
+    for (const push of this.unsent.keys()) push.settle(TrunklineError.ofCall('DISCONNECTED', NOT_SENT, { cause }));
     this.unsent.clear();
     this.unsentBytes = 0;
   }
 
   private abandon(details: { cause: TrunklineError; retryable?: boolean }): void {
     this.session = undefined;
-    for (const push of this.unanswered.values()) push.settle(new TrunklineError('DISCONNECTED', UNANSWERED, details));
+    for (const push of this.unanswered.values())
+      push.settle(TrunklineError.ofCall('DISCONNECTED', UNANSWERED, details));
     this.unanswered.clear();
     this.unansweredBytes = 0;
   }
 
   private fail(push: Push, code: 'TIMEOUT' | 'ABORTED', details: { cause?: unknown; retryable?: boolean }): void {
-    push.settle(new TrunklineError(code, this.dequeue(push) ? NOT_SENT : UNANSWERED, details));
+    push.settle(TrunklineError.ofCall(code, this.dequeue(push) ? NOT_SENT : UNANSWERED, details));
   }
 
   /** Returns false if the push has been sent. */
@@ -216,5 +217,5 @@ export class Pushing {
 
 function outcomeOf({ sequence, subscribed, code, message, retryable }: payload.Pushed): PushResult | TrunklineError {
   if (code === '') return { sequence, subscribed };
-  return new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, { retryable });
+  return TrunklineError.ofCall(knownCode(code, 'REFUSED'), message || undefined, { retryable });
 }

@@ -65,6 +65,34 @@ async def test_whatever_a_handler_raises_fails_its_stream_and_is_logged(address,
 
 
 @in_loop
+async def test_the_error_of_a_handlers_own_call_is_logged_and_not_sent(address, caplog):
+    async with trunkline.connect(address) as client:
+        calls = [
+            lambda: client.request(999_999),
+            lambda: client.request(1951),
+            lambda: client.request(1952, timeout=0.01),
+            lambda: client.publish(999_999, "job"),
+        ]
+
+        @client.provide(1950)
+        async def outer(index):
+            await calls[index]()
+
+        @client.provide(1951)
+        async def inner():
+            raise TrunklineError("REFUSED", "for backends only")
+
+        for index, code in enumerate(("UNKNOWN_SERVICE", "REFUSED", "TIMEOUT", "UNKNOWN_SERVICE")):
+            caplog.clear()
+            with pytest.raises(TrunklineError, match=r"^HANDLER_FAILED: the provider's handler raised") as raised:
+                await client.request(1950, {"index": index})
+            assert raised.value.retryable == (code == "TIMEOUT")
+            assert f"Error: {code}" in caplog.text
+        with pytest.raises(TrunklineError, match="REFUSED: for backends only"):
+            await client.request(1951)
+
+
+@in_loop
 async def test_whatever_a_consumer_a_listener_or_a_token_function_raises_is_contained(address, n):
     def failing():
         failures = iter(FAILURES)

@@ -46,7 +46,7 @@ export class Client extends LiveClient {
   consume(code: number, options: Lenient<ConsumeOptions>, handler?: QueueHandler): Consumer {
     const { consumers } = additionsOf(this);
     if (handler !== undefined && typeof handler !== 'function') {
-      throw new TrunklineError('OPTION_INVALID', 'the handler must be a function');
+      throw TrunklineError.ofCall('OPTION_INVALID', 'the handler must be a function');
     }
     const consumer = consumers.add(consumeFields(code, options ?? {}, handler !== undefined, this.log), handler);
     const { signal } = options;

@@ -20,7 +20,7 @@ export function command(client: Client, code: number, options: Lenient<CommandOp
   try {
     const send = (client as unknown as Partial<Record<symbol, Send>> | undefined)?.[SEND_COMMAND];
     if (send === undefined)
-      throw new TrunklineError('OPTION_INVALID', 'the first argument of command must be a client');
+      throw TrunklineError.ofCall('OPTION_INVALID', 'the first argument of command must be a client');
     return send.call(client, code, options);
   } catch (error) {
     return Promise.reject(error);

@@ -80,5 +80,5 @@ function handlerFailure(error: unknown, what: string): TrunklineError {
   const unreadable =
     error instanceof TrunklineError && (error.code === 'META_INVALID' || error.code === 'BODY_INVALID');
   if (what === 'message' && unreadable) return error;
-  return new TrunklineError('HANDLER_FAILED', `${what} handler failed: ${messageOf(error)}`, { cause: error });
+  return TrunklineError.ofCall('HANDLER_FAILED', `${what} handler failed: ${messageOf(error)}`, { cause: error });
 }

@@ -31,14 +31,14 @@ export class Sender {
   /** @throws TrunklineError DISCONNECTED, MESSAGE_TOO_LARGE, LIMIT_EXCEEDED or ABORTED. The message was not sent. */
   async send(message: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     const { session } = this;
-    if (session === undefined) throw new TrunklineError('DISCONNECTED', undefined, { retryable: true });
+    if (session === undefined) throw TrunklineError.ofCall('DISCONNECTED', undefined, { retryable: true });
     if (message.length > session.peerMaxMessage) {
       const text = `the message is ${message.length} bytes, but the peer accepts at most ${session.peerMaxMessage}`;
-      throw new TrunklineError('MESSAGE_TOO_LARGE', text);
+      throw TrunklineError.ofCall('MESSAGE_TOO_LARGE', text);
     }
     if (write(session, message)) return;
     if (this.waiting.size >= MAX_WAITING) {
-      throw new TrunklineError('LIMIT_EXCEEDED', `${MAX_WAITING} messages are already waiting for credit`, {
+      throw TrunklineError.ofCall('LIMIT_EXCEEDED', `${MAX_WAITING} messages are already waiting for credit`, {
         retryable: true,
       });
     }

@@ -183,7 +183,7 @@ export class Connection implements TimerOwner {
 
   /** @internal */
   constructor(options: ConnectionOptions) {
-    if (options.addresses.length === 0) throw new TrunklineError('ADDRESS_INVALID', 'no address given');
+    if (options.addresses.length === 0) throw TrunklineError.ofCall('ADDRESS_INVALID', 'no address given');
     const secrets = { options, token: '' };
     this.concealedState = () => secrets;
     this.events = {
@@ -254,7 +254,8 @@ export class Connection implements TimerOwner {
         : {
             timers: this.context.timers,
             ms: timeoutMs,
-            error: () => new TrunklineError('TIMEOUT', `${this.missing} within ${timeoutMs} ms`, { retryable: true }),
+            error: () =>
+              TrunklineError.ofCall('TIMEOUT', `${this.missing} within ${timeoutMs} ms`, { retryable: true }),
           },
     );
   }
@@ -371,7 +372,7 @@ export class Connection implements TimerOwner {
       return;
     }
     const places = [...this.refusedBy].map(([address, cause]) => (cause === '' ? address : `${address} (${cause})`));
-    this.reportRefusal(new TrunklineError('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`));
+    this.reportRefusal(TrunklineError.ofCall('HANDSHAKE_REFUSED', `the handshake was refused by ${places.join(', ')}`));
   }
 
   /** Ends the session with a dispatcher that is too old. The connection keeps trying, because it may be upgraded. */
@@ -681,7 +682,7 @@ export class Connection implements TimerOwner {
    * Sends BYE and closes the connection. Resolves when the transport has closed. Never rejects, and may be called in
    * any state.
    */
-  close(reason = new TrunklineError('CLOSED', 'the connection was closed')): Promise<void> {
+  close(reason = TrunklineError.ofCall('CLOSED', 'the connection was closed')): Promise<void> {
     if (this.state !== 'closed') {
       const { session } = this;
       this.session = undefined;

@@ -298,7 +298,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (batch[OFFSET.type] !== Type.BYE) return;
     const version = batch[OFFSET.version];
     this.end(
-      new TrunklineError(
+      TrunklineError.ofCall(
         'VERSION_UNSUPPORTED',
         `the peer uses protocol version ${version}, but only version ${VERSION} is supported`,
       ),
@@ -412,7 +412,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.flush();
     const code = knownCode(bye.code, 'CLOSED');
     const text = bye.message || (code === 'CLOSED' ? 'the peer closed the session' : undefined);
-    this.end(new TrunklineError(code, text, { retryable: bye.retryable }));
+    this.end(TrunklineError.ofCall(code, text, { retryable: bye.retryable }));
   }
 
   /**
@@ -460,7 +460,7 @@ export class Session extends SendingEnd implements TimerOwner {
     }
     reportFault(
       this.context.onFault,
-      new TrunklineError('STATE_INVALID', `invalid session state transition from ${this.state} to ${next}`),
+      TrunklineError.ofCall('STATE_INVALID', `invalid session state transition from ${this.state} to ${next}`),
     );
     return false;
   }
@@ -536,7 +536,7 @@ export class Session extends SendingEnd implements TimerOwner {
   /** Ends the session without BYE, because the peer is gone or no longer knows the session. */
   lost(reason: string): void {
     if (this.state === 'closed') return;
-    this.end(this.leaveReason ?? new TrunklineError('SESSION_LOST', reason, { retryable: true }));
+    this.end(this.leaveReason ?? TrunklineError.ofCall('SESSION_LOST', reason, { retryable: true }));
   }
 
   /**
@@ -550,7 +550,7 @@ export class Session extends SendingEnd implements TimerOwner {
     this.sendBye(code, '', true);
     if (accepted) this.beat();
     this.move('leaving');
-    this.leaveReason = new TrunklineError(code, undefined, { retryable: true });
+    this.leaveReason = TrunklineError.ofCall(code, undefined, { retryable: true });
     this.context.timers.stop(this.heartbeatTimer);
   }
 
@@ -565,7 +565,7 @@ export class Session extends SendingEnd implements TimerOwner {
     if (this.state === 'closed') return;
     if (this.state !== 'leaving') this.sendBye(code, message, retryable);
     const text = message || (code === 'CLOSED' ? 'the session was closed locally' : undefined);
-    this.end(new TrunklineError(code, text, { retryable }));
+    this.end(TrunklineError.ofCall(code, text, { retryable }));
   }
 
   /** @internal Ends the session without a message. A peer in this process calls it in place of sending BYE. */

@@ -31,7 +31,7 @@ export function createUserCheck(): UserCheck {
           ? 'If both JWTs are of one user, set "access.jwt.user" to the claim that names the user'
           : 'Create a new client for each user, and keep the name of a token that you rotate';
       // The previous user is not named, because the next one may see this message.
-      return new TrunklineError(
+      return TrunklineError.ofCall(
         'UNAUTHENTICATED',
         `the client has closed, because its user has changed to ${user}. ${advice}`,
       );

@@ -24,7 +24,7 @@ export const majorOf = (version: string): number => Number.parseInt(version, 10)
  */
 export function refuseOlderDispatcher(address: string, version: string, own: string): TrunklineError | undefined {
   if (majorOf(version) >= majorOf(own)) return undefined;
-  return new TrunklineError(
+  return TrunklineError.ofCall(
     'VERSION_UNSUPPORTED',
     `the dispatcher at ${address} runs Trunkline ${version}, but this process runs ${own}: upgrade the dispatcher first`,
   );

@@ -118,7 +118,7 @@ function invalid(text: string, reason: string): TrunklineError {
   // The reason quotes a part of the address, and only the scheme is known to hold no secret.
   const masked = reason.replace(/"(.*)"/s, (quoted, part) => (shown.startsWith(`${part}://`) ? quoted : '"***"'));
   const why = shown === text ? reason : `${masked}; pass credentials in the option token`;
-  return new TrunklineError('ADDRESS_INVALID', `the address "${shown}" is invalid: ${why}`);
+  return TrunklineError.ofCall('ADDRESS_INVALID', `the address "${shown}" is invalid: ${why}`);
 }
 
 function parseTcp(text: string, rest: string, listen: boolean): Address {

@@ -50,7 +50,7 @@ function paramsText(value: unknown): string {
     return flatObject(value) ?? canonical(value, '', 0);
   } catch (error) {
     if (error instanceof TrunklineError) throw error;
-    throw new TrunklineError('PARAMS_INVALID', `params cannot be read: ${textOf(error)}`, { cause: error });
+    throw TrunklineError.ofCall('PARAMS_INVALID', `params cannot be read: ${textOf(error)}`, { cause: error });
   }
 }
 
@@ -139,7 +139,7 @@ function text(value: string, path: string): string {
 }
 
 function invalid(path: string, why: string): TrunklineError {
-  return new TrunklineError('PARAMS_INVALID', `params${path === '' ? '' : ` at ${path}`}: ${why}`);
+  return TrunklineError.ofCall('PARAMS_INVALID', `params${path === '' ? '' : ` at ${path}`}: ${why}`);
 }
 
 /**

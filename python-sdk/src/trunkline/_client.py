@@ -99,7 +99,7 @@ class Router:
                 table.finish(failure, "the client was closed")
             self.requests.close(failure)
             self.provider.on_lost()
-            reason = failure or TrunklineError("CLOSED", "the client was closed")
+            reason = failure or TrunklineError._of_call("CLOSED", "the client was closed")
             self.publisher.close(reason)
             self.pusher.close(reason)
 
@@ -162,7 +162,7 @@ class Client:
     def _check_open(self) -> None:
         self._owner.check()
         if self._router.closed.is_set():
-            raise self._router.failure or TrunklineError("CLOSED", "the client was closed")
+            raise self._router.failure or TrunklineError._of_call("CLOSED", "the client was closed")
 
     def subscribe(self, code: int, params: object = None, **options: Unpack[SubscribeOptions]) -> Subscription:
         """Subscribes to a service. Subscriptions with equal `code` and `params` share one stream at the provider."""
@@ -403,7 +403,7 @@ async def command(
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.connect: use trunkline.sync.command for a blocking one"
-        raise TrunklineError("OPTION_INVALID", text)
+        raise TrunklineError._of_call("OPTION_INVALID", text)
     return await client._run_command(Command(client._router.requests, code, params, execution, trace), timeout)
 
 
@@ -426,7 +426,7 @@ async def push(
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.connect: use trunkline.sync.push for a blocking one"
-        raise TrunklineError("OPTION_INVALID", text)
+        raise TrunklineError._of_call("OPTION_INVALID", text)
     return await client._push(Push(code, body, params, user, options), timeout)
 
 

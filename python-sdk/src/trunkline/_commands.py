@@ -62,11 +62,11 @@ class Command(Reader):
             return self._outcome
         if self._outcome is not None:
             raise self._outcome
-        failure = self.failure or TrunklineError("CLOSED", "the client was closed")
+        failure = self.failure or TrunklineError._of_call("CLOSED", "the client was closed")
         if not self.origin:
             raise failure
         text = f"the command for service {self.code} may have run: {failure.message or failure.code}"
-        raise TrunklineError("OUTCOME_UNKNOWN", text) from failure
+        raise TrunklineError._of_call("OUTCOME_UNKNOWN", text) from failure
 
     def _conclude(self, outcome: Message | TrunklineError) -> None:
         self._outcome = outcome
@@ -93,11 +93,11 @@ class Command(Reader):
         if frame.type != Type.END or (end := decode(payloads.End, frame)) is None:
             return
         if end.code not in ("", "COMPLETED") and (end.code, end.exit) != ("EXITED", 0):
-            self._conclude(TrunklineError(end.code, end.message, retryable=end.retryable, exit=end.exit))
+            self._conclude(TrunklineError._of_call(end.code, end.message, retryable=end.retryable, exit=end.exit))
         elif end.hidden:
-            self.finish(TrunklineError("FORBIDDEN", "the role's filter hides its answer"))
+            self.finish(TrunklineError._of_call("FORBIDDEN", "the role's filter hides its answer"))
         else:
-            self.finish(TrunklineError("COMPLETED", "its answer was lost, or exceeds max_message"))
+            self.finish(TrunklineError._of_call("COMPLETED", "its answer was lost, or exceeds max_message"))
 
     def on_waiting(self, reason: str) -> None:
         super().on_waiting(reason)

@@ -204,7 +204,7 @@ class Attempt:
 
     async def release(self) -> None:
         """Ends the session and closes the link. The last batches get time to leave, unless the peer is lost."""
-        self.session.close(TrunklineError("CLOSED", "the client was closed"))
+        self.session.close(TrunklineError._of_call("CLOSED", "the client was closed"))
         if self.link is None:
             return
         try:
@@ -222,7 +222,7 @@ class Connection:
         texts = address if isinstance(address, Sequence) and not isinstance(address, str | bytes) else [address]
         self._addresses = [parse_address(text) for text in texts]
         if not self._addresses:
-            raise TrunklineError("ADDRESS_INVALID", "the list of addresses is empty")
+            raise TrunklineError._of_call("ADDRESS_INVALID", "the list of addresses is empty")
         if read_flag("shuffle", options.get("shuffle")):
             random.shuffle(self._addresses)
         token = options.get("token")
@@ -288,10 +288,10 @@ class Connection:
             self._failure = error
         except Exception as error:
             log.exception("the connection failed")
-            self._failure = TrunklineError("CLOSED", f"the connection failed: {error!r}")
+            self._failure = TrunklineError._of_call("CLOSED", f"the connection failed: {error!r}")
         finally:
             self._stop_warning()
-        self._roles.on_failed(self._failure or TrunklineError("CLOSED"))
+        self._roles.on_failed(self._failure or TrunklineError._of_call("CLOSED"))
         if self._settled.is_set():
             log.error("the client has stopped reconnecting: %s", self._failure)
         self._settled.set()
@@ -443,10 +443,10 @@ def _check_ssl(context: object, addresses: list[Address]) -> SSLContext | None:
     if context is None:
         return None
     if not isinstance(context, SSLContext) or context.protocol == PROTOCOL_TLS_SERVER:
-        raise TrunklineError("OPTION_INVALID", "ssl must be an ssl.SSLContext for a client")
+        raise TrunklineError._of_call("OPTION_INVALID", "ssl must be an ssl.SSLContext for a client")
     for each in addresses:
         if each.scheme != "wss":
-            raise TrunklineError("OPTION_INVALID", f"ssl cannot encrypt {each.text}: use a wss:// address")
+            raise TrunklineError._of_call("OPTION_INVALID", f"ssl cannot encrypt {each.text}: use a wss:// address")
     return context
 
 

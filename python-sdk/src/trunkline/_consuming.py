@@ -107,7 +107,7 @@ def check_handler(handler: Callable[..., object]) -> None:
 def check_result(result: object) -> None:
     """Rejects a generator that a wrapper has returned, because its message would be acknowledged unprocessed."""
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise TrunklineError("OPTION_INVALID", "the handler of a queue must not be a generator")
+        raise TrunklineError._of_call("OPTION_INVALID", "the handler of a queue must not be a generator")
 
 
 def log_failure(source: Deliveries, delivery: Delivery, error: BaseException) -> None:

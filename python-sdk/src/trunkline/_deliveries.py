@@ -117,7 +117,7 @@ def _group_of(options: ConsumeOptions) -> str:
         return check_text("group", group)
     problem = "must not be empty" if "group" in options else "is required"
     forms = 'pass group="workers" to share the messages among workers, or group=None for a private copy'
-    raise TrunklineError("OPTION_INVALID", f"group {problem}: {forms}")
+    raise TrunklineError._of_call("OPTION_INVALID", f"group {problem}: {forms}")
 
 
 class Deliveries(Reader):
@@ -249,7 +249,7 @@ class Deliveries(Reader):
 
     async def receive(self, deadline: float | None) -> Delivery:
         if (delivery := await self.take(deadline)) is None:
-            raise TrunklineError("NOT_SUBSCRIBED", "the consumer has ended")
+            raise TrunklineError._of_call("NOT_SUBSCRIBED", "the consumer has ended")
         return delivery
 
     async def fetch(self, count: int, deadline: float | None) -> list[Delivery]:
@@ -378,9 +378,11 @@ class Deliveries(Reader):
         sequence = delivery.message.sequence
         if delivery.was_left:
             text = f"message {sequence} was rejected because its loop was left"
-            raise TrunklineError("NOT_HELD", f"{text}: settle it in the loop, or read it with receive or fetch")
+            raise TrunklineError._of_call(
+                "NOT_HELD", f"{text}: settle it in the loop, or read it with receive or fetch"
+            )
         if delivery.is_settled:
-            raise TrunklineError("NOT_HELD", f"message {sequence} has already been settled")
+            raise TrunklineError._of_call("NOT_HELD", f"message {sequence} has already been settled")
         delivery.is_settled = settlement.type != Type.EXTEND
         if self._settlements is None or self._held.get(sequence) is not delivery:
             # Only an explicit `ack` has a waiter. A handler may return because it was aborted.
@@ -394,7 +396,7 @@ class Deliveries(Reader):
                 return
             text = f"message {sequence} returned to the queue because its ack_timeout expired or its session ended"
             hint = "a session also ends if the event loop is blocked for longer than the dispatcher's session.patience"
-            raise TrunklineError("NOT_HELD", f"{text} ({hint})")
+            raise TrunklineError._of_call("NOT_HELD", f"{text} ({hint})")
         if delivery.is_settled:
             del self._held[sequence]
         if settlement.type == Type.ACK and self._position is not None:
@@ -485,7 +487,7 @@ class Deliveries(Reader):
         elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
             self._on_gap_frame(Gap(gap.count, gap.first, gap.last, gap.reason))
         elif frame.type == Type.END and (end := decode(payloads.End, frame)):
-            self.finish(TrunklineError(end.code or "SERVICE_REMOVED", end.message))
+            self.finish(TrunklineError._of_call(end.code or "SERVICE_REMOVED", end.message))
 
     def _on_gap_frame(self, gap: Gap) -> None:
         if gap.reason == "recording" and self._settlements is not None:

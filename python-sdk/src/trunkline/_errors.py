@@ -4,7 +4,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Callable, Mapping
-from typing import Any, TypeAlias
+from typing import Any, Self, TypeAlias
 
 log = logging.getLogger("trunkline")
 
@@ -22,6 +22,9 @@ class TrunklineError(Exception):
     filter, and `exit` is the exit code of a provider's command.
     """
 
+    # True if a call of the SDK has failed with this error. If it escapes a handler, subscribers do not get it.
+    _is_failed_call = False
+
     def __init__(
         self,
         code: str,
@@ -37,6 +40,12 @@ class TrunklineError(Exception):
         self.retryable = retryable
         self.position = position
         self.exit = exit
+
+    @classmethod
+    def _of_call(cls, code: str, message: str = "", **more: Any) -> Self:
+        error = cls(code, message, **more)
+        error._is_failed_call = True
+        return error
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}" if self.message else self.code
@@ -68,25 +77,27 @@ def incomplete_answer(reason: str) -> TrunklineError:
     """Returns the error for an answer that lacks responses (PROTOCOL.md §28.1). `reason` is the reason of the gap."""
     if reason == "overflow":
         cause = "responses were dropped because the subscriber fell behind, or exceed its maximum message size"
-        return TrunklineError("SLOW_CONSUMER", f"the answer is incomplete: {cause}", retryable=True)
+        return TrunklineError._of_call("SLOW_CONSUMER", f"the answer is incomplete: {cause}", retryable=True)
     cause = "responses were lost, or the provider started over"
-    return TrunklineError("SESSION_LOST", f"the answer is incomplete: {cause}", retryable=True)
+    return TrunklineError._of_call("SESSION_LOST", f"the answer is incomplete: {cause}", retryable=True)
 
 
 def timed_out(message: str) -> TrunklineTimeoutError:
-    return TrunklineTimeoutError("TIMEOUT", message, retryable=True)
+    return TrunklineTimeoutError._of_call("TIMEOUT", message, retryable=True)
 
 
 def check_integer(name: str, value: object, low: int, high: int) -> int:
     if isinstance(value, int) and not isinstance(value, bool) and low <= value <= high:
         return int(value)
-    raise TrunklineError("OPTION_INVALID", f"{name} must be an integer from {low} to {high}, not {value!r}")
+    raise TrunklineError._of_call("OPTION_INVALID", f"{name} must be an integer from {low} to {high}, not {value!r}")
 
 
 def check_seconds(name: str, value: object, low: float = 0, high: float = MAX_SECONDS) -> float:
     if isinstance(value, int | float) and not isinstance(value, bool) and low <= value <= high:
         return value
-    raise TrunklineError("OPTION_INVALID", f"{name} must be a number of seconds from {low} to {high}, not {value!r}")
+    raise TrunklineError._of_call(
+        "OPTION_INVALID", f"{name} must be a number of seconds from {low} to {high}, not {value!r}"
+    )
 
 
 def check_timeout(value: object) -> float | None:
@@ -95,17 +106,17 @@ def check_timeout(value: object) -> float | None:
 
 def check_text(name: str, value: object, code: str = "OPTION_INVALID") -> str:
     if not isinstance(value, str):
-        raise TrunklineError(code, f"{name} must be a string, not {type(value).__name__}")
+        raise TrunklineError._of_call(code, f"{name} must be a string, not {type(value).__name__}")
     try:
         value.encode()
     except UnicodeEncodeError:
-        raise TrunklineError(code, f"{name} contains an unpaired surrogate") from None
+        raise TrunklineError._of_call(code, f"{name} contains an unpaired surrogate") from None
     return value
 
 
 def check_choice(name: str, value: Any, choices: tuple[str, ...]) -> None:
     if value not in choices:
-        raise TrunklineError("OPTION_INVALID", f"{name} must be one of {', '.join(choices)}, not {value!r}")
+        raise TrunklineError._of_call("OPTION_INVALID", f"{name} must be one of {', '.join(choices)}, not {value!r}")
 
 
 def shorten(text: str, length: int) -> str:
@@ -131,7 +142,7 @@ def check_flag(name: str, value: object) -> bool:
     # A string such as "false" from the environment would count as true.
     if value is None or (isinstance(value, int) and value in (0, 1)):
         return bool(value)
-    raise TrunklineError("OPTION_INVALID", f"{name} must be a bool, not {value!r}")
+    raise TrunklineError._of_call("OPTION_INVALID", f"{name} must be a bool, not {value!r}")
 
 
 def is_async(function: Callable[..., object]) -> bool:
@@ -141,9 +152,9 @@ def is_async(function: Callable[..., object]) -> bool:
 
 def check_callable(name: str, function: object, *, plain: bool = False) -> None:
     if not callable(function):
-        raise TrunklineError("OPTION_INVALID", f"{name} must be callable, not {type(function).__name__}")
+        raise TrunklineError._of_call("OPTION_INVALID", f"{name} must be callable, not {type(function).__name__}")
     if plain and is_async(function):
-        raise TrunklineError("OPTION_INVALID", f"{name} must be a plain function, not an async function")
+        raise TrunklineError._of_call("OPTION_INVALID", f"{name} must be a plain function, not an async function")
 
 
 def check_function(name: str, function: object, *, plain: bool = False) -> None:
@@ -151,7 +162,7 @@ def check_function(name: str, function: object, *, plain: bool = False) -> None:
     check_callable(name, function, plain=plain)
     candidates = (function, type(function).__call__)
     if any(inspect.isgeneratorfunction(each) or inspect.isasyncgenfunction(each) for each in candidates):
-        raise TrunklineError("OPTION_INVALID", f"{name} must not be a generator")
+        raise TrunklineError._of_call("OPTION_INVALID", f"{name} must not be a generator")
 
 
 def check_listener(name: str, listener: Listener | None, *, plain: bool = False) -> Listener | None:

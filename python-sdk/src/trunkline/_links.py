@@ -39,8 +39,8 @@ def parse_address(text: object) -> Address:
     def invalid(problem: str) -> TrunklineError:
         if not str(text).startswith("ipc://") and any(mark in repr(text) for mark in "@?#"):
             # The address may contain a secret, which the details of the problem could quote.
-            return TrunklineError("ADDRESS_INVALID", f"the address {problem.partition(': ')[0]}")
-        return TrunklineError("ADDRESS_INVALID", f"the address {text!r} {problem}")
+            return TrunklineError._of_call("ADDRESS_INVALID", f"the address {problem.partition(': ')[0]}")
+        return TrunklineError._of_call("ADDRESS_INVALID", f"the address {text!r} {problem}")
 
     if not isinstance(text, str):
         raise invalid("is not a string")
@@ -60,7 +60,9 @@ def parse_address(text: object) -> Address:
         raise invalid(f"is malformed: {error}") from None
     if url.query or url.fragment or url.username is not None:
         # The error leaves out the address, because these parts could contain a secret.
-        raise TrunklineError("ADDRESS_INVALID", "an address cannot have a query or a user name: use the token option")
+        raise TrunklineError._of_call(
+            "ADDRESS_INVALID", "an address cannot have a query or a user name: use the token option"
+        )
     if host in ("", "*") or port == 0 or (scheme == "tcp" and (port is None or url.netloc != rest)):
         raise invalid("must name a host and a port")
     if scheme != "tcp" and not all(map(importlib.util.find_spec, ("websockets", "websockets.asyncio"))):

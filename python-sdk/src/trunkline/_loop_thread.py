@@ -17,6 +17,8 @@ T = TypeVar("T")
 
 
 class LoopStoppedError(TrunklineError):
+    _is_failed_call = True
+
     def __init__(self) -> None:
         super().__init__("CLOSED", "the client was closed")
 
@@ -45,7 +47,9 @@ class LoopThread:
     def check_caller(self) -> None:
         check_process(self.pid)
         if threading.current_thread() is self._thread:
-            raise TrunklineError("STATE_INVALID", "an async handler cannot use a blocking client: use a plain function")
+            raise TrunklineError._of_call(
+                "STATE_INVALID", "an async handler cannot use a blocking client: use a plain function"
+            )
 
     def wait(self, function: Callable[[], Awaitable[T]]) -> T:
         """Runs an asynchronous function in the loop and returns its result. Ctrl-C cancels the function."""

@@ -49,11 +49,11 @@ class Message:
                 return json.loads(self.body) if self.body else None
             value, rounded = _exact_numbers.parse(self.body or b"null")
         except (ValueError, ArithmeticError, RecursionError) as error:
-            raise TrunklineError("BODY_INVALID", f"the body is not JSON: {error}") from None
+            raise TrunklineError._of_call("BODY_INVALID", f"the body is not JSON: {error}") from None
         try:
             return _exact_numbers.converting(rounded, lambda: from_json(value, kind))
         except (MismatchError, RecursionError) as error:
-            raise TrunklineError("BODY_INVALID", f"the body is invalid: {error}") from error.__cause__
+            raise TrunklineError._of_call("BODY_INVALID", f"the body is invalid: {error}") from error.__cause__
 
     @property
     def code(self) -> int:

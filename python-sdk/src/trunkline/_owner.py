@@ -10,7 +10,9 @@ GONE = "the client's event loop has been closed, or runs in the parent process"
 
 def check_process(pid: int) -> None:
     if os.getpid() != pid:
-        raise TrunklineError("STATE_INVALID", "a client cannot be used after fork: connect in the child process")
+        raise TrunklineError._of_call(
+            "STATE_INVALID", "a client cannot be used after fork: connect in the child process"
+        )
 
 
 def running_loop() -> asyncio.AbstractEventLoop | None:
@@ -43,4 +45,4 @@ class Owner:
             return
         text = "an asyncio client can be used only in the event loop that connected it"
         remedy = "use asyncio.run_coroutine_threadsafe, or a client from trunkline.sync.connect"
-        raise TrunklineError("STATE_INVALID", f"{text}: {remedy}")
+        raise TrunklineError._of_call("STATE_INVALID", f"{text}: {remedy}")

@@ -20,9 +20,9 @@ def encode_params(params: object) -> bytes:
     try:
         return _canonical(params, 0).encode()
     except UnicodeEncodeError:
-        raise TrunklineError("PARAMS_INVALID", "the params contain an unpaired surrogate") from None
+        raise TrunklineError._of_call("PARAMS_INVALID", "the params contain an unpaired surrogate") from None
     except (ValueError, TypeError, RecursionError) as error:
-        raise TrunklineError("PARAMS_INVALID", f"the params cannot be encoded: {error}") from None
+        raise TrunklineError._of_call("PARAMS_INVALID", f"the params cannot be encoded: {error}") from None
 
 
 def decode_params(params: bytes) -> Any:

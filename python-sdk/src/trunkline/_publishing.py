@@ -42,11 +42,11 @@ def encode_publication(message: Publication) -> Content:
     meta.ttl_ms = _milliseconds("ttl", message.ttl, 0.001)
     meta.delay_ms = _milliseconds("delay", message.delay, 0)
     if 0 < meta.ttl_ms <= meta.delay_ms:
-        raise TrunklineError("META_INVALID", "ttl must exceed delay, because both count from the publish")
+        raise TrunklineError._of_call("META_INVALID", "ttl must exceed delay, because both count from the publish")
     if message.id is not None:
         meta.id = check_text("id", message.id, "META_INVALID")
         if not 1 <= len(meta.id.encode("utf-16-le")) // 2 <= MAX_ID:
-            raise TrunklineError("META_INVALID", f"id must have 1 to {MAX_ID} characters")
+            raise TrunklineError._of_call("META_INVALID", f"id must have 1 to {MAX_ID} characters")
     flags |= (JSON if message.json else 0) | (TIMED if meta.ttl_ms or meta.delay_ms else 0) | (ID if meta.id else 0)
     return Content(flags, encode_meta(meta), body)
 
@@ -55,7 +55,7 @@ def check_messages(messages: object) -> None:
     """Rejects a single body that happens to be iterable."""
     is_body = isinstance(messages, str | bytes | bytearray | memoryview | Mapping)
     if is_body or field_names(type(messages)) is not None:
-        raise TrunklineError("OPTION_INVALID", f"messages must be a list, not {type(messages).__name__}")
+        raise TrunklineError._of_call("OPTION_INVALID", f"messages must be a list, not {type(messages).__name__}")
 
 
 def _milliseconds(name: str, seconds: object, low: float) -> int:
@@ -63,7 +63,9 @@ def _milliseconds(name: str, seconds: object, low: float) -> int:
         return 0
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and low <= seconds < 2**53 / 1000:
         return round(seconds * 1000)
-    raise TrunklineError("META_INVALID", f"{name} must be a number of seconds of at least {low}, not {seconds!r}")
+    raise TrunklineError._of_call(
+        "META_INVALID", f"{name} must be a number of seconds of at least {low}, not {seconds!r}"
+    )
 
 
 class _Call:
@@ -125,7 +127,9 @@ class Publisher:
         results = await self._publish(code, contents, timeout)
         if failures := [each for each in results if isinstance(each, TrunklineError)]:
             text = f"{len(failures)} of {len(results)} messages were not confirmed: {failures[0].message}"
-            error = PublishManyError(failures[0].code, text, retryable=all(each.retryable for each in failures))
+            error = PublishManyError._of_call(
+                failures[0].code, text, retryable=all(each.retryable for each in failures)
+            )
             error.results = results
             raise error
         return [each for each in results if isinstance(each, int)]
@@ -157,7 +161,7 @@ class Publisher:
     def _unconfirmed(self, outcome: str) -> TrunklineError:
         if self._closed_by is None:
             return timed_out(outcome)
-        return TrunklineError("DISCONNECTED", f"{outcome} ({self._closed_by})")
+        return TrunklineError._of_call("DISCONNECTED", f"{outcome} ({self._closed_by})")
 
     def _abandon(self, backlog: _Backlog, entries: Iterable[_Entry]) -> None:
         """Stops sending messages whose call has timed out or was cancelled. Publish numbers may have holes (M-89)."""
@@ -233,7 +237,9 @@ class Publisher:
                 self._settle(backlog, number, sequence + number - first)
         for each in published.refused:
             for number in range(each.first, min(each.first + each.count, backlog.last_number + 1)):
-                self._settle(backlog, number, TrunklineError(each.code, each.message, retryable=each.retryable))
+                self._settle(
+                    backlog, number, TrunklineError._of_call(each.code, each.message, retryable=each.retryable)
+                )
 
     def close(self, reason: TrunklineError) -> None:
         self._closed_by = reason

@@ -46,9 +46,9 @@ class PushResult:
 
 def _with_user(params: object, user: object) -> dict[str, object]:
     if not isinstance(user, str) or not user:
-        raise TrunklineError("OPTION_INVALID", "user must be the name of a user, as a string")
+        raise TrunklineError._of_call("OPTION_INVALID", "user must be the name of a user, as a string")
     if params is not None and not isinstance(params, Mapping):
-        raise TrunklineError("PARAMS_INVALID", "with user, params must be a dictionary")
+        raise TrunklineError._of_call("PARAMS_INVALID", "with user, params must be a dictionary")
     return {**(params or {}), "user": user}
 
 
@@ -58,7 +58,9 @@ class Push:
     def __init__(self, code: int, body: object, params: object, user: str | None, options: PushOptions) -> None:
         check_keywords("push", options, PushOptions)
         if isinstance(body, Publication):
-            raise TrunklineError("BODY_INVALID", "a Publication is for queues: pass its body and options to push()")
+            raise TrunklineError._of_call(
+                "BODY_INVALID", "a Publication is for queues: pass its body and options to push()"
+            )
         self.code = check_integer("code", code, 1, MAX_U32)
         flags, meta, content = encode_publication(Publication(body, **options))
         params = params if user is None else _with_user(params, user)
@@ -82,13 +84,13 @@ class Push:
             self.done.set()
 
     def disconnect(self, reason: TrunklineError, *, retryable: bool) -> None:
-        self.settle(TrunklineError("DISCONNECTED", f"{self.progress} ({reason})", retryable=retryable))
+        self.settle(TrunklineError._of_call("DISCONNECTED", f"{self.progress} ({reason})", retryable=retryable))
 
     def result(self) -> PushResult:
         """Returns the result of a push that has ended, or raises its error."""
         if isinstance(self.outcome, PushResult):
             return self.outcome
-        raise self.outcome or TrunklineError("CLOSED", "the client was closed")
+        raise self.outcome or TrunklineError._of_call("CLOSED", "the client was closed")
 
 
 class Pusher:
@@ -105,7 +107,7 @@ class Pusher:
         count, size = len(self._unsent) + len(self._unanswered), self._unsent_bytes + self._unanswered_bytes
         if count >= MAX_UNCONFIRMED or size >= MAX_UNCONFIRMED_BYTES:
             text = f"{count} pushes of {size} bytes are already in progress: wait for some before pushing more"
-            raise TrunklineError("LIMIT_EXCEEDED", text, retryable=True)
+            raise TrunklineError._of_call("LIMIT_EXCEEDED", text, retryable=True)
         if timeout is not None:
             push.deadline = monotonic() + timeout
         self._unsent[push] = None
@@ -156,9 +158,9 @@ class Pusher:
             return
         self._unanswered_bytes -= push.size
         if (pushed := decode(payloads.Pushed, frame)) is None:
-            push.settle(TrunklineError("DISCONNECTED", push.progress, retryable=True))
+            push.settle(TrunklineError._of_call("DISCONNECTED", push.progress, retryable=True))
         elif pushed.code:
-            push.settle(TrunklineError(pushed.code, pushed.message, retryable=pushed.retryable))
+            push.settle(TrunklineError._of_call(pushed.code, pushed.message, retryable=pushed.retryable))
         else:
             push.settle(PushResult(pushed.sequence, pushed.subscribed))
         self._send()

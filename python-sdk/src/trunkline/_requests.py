@@ -176,7 +176,9 @@ class Reader(ABC):
             async with asyncio.timeout(timeout):
                 while not self.was_accepted:
                     if self.is_ended:
-                        raise self.failure or TrunklineError("CLOSED", "the request ended before it was accepted")
+                        raise self.failure or TrunklineError._of_call(
+                            "CLOSED", "the request ended before it was accepted"
+                        )
                     await self.wait_for_change()
         except TimeoutError:
             raise timed_out(f"the request for service {self.code} was not accepted within {timeout} s") from None
@@ -366,7 +368,7 @@ class RequestTable:
 
     def _on_refused(self, refused: payloads.Refused) -> None:
         code, position = refused.code or "REFUSED", refused.position or None
-        error = TrunklineError(code, refused.message, retryable=refused.retryable, position=position)
+        error = TrunklineError._of_call(code, refused.message, retryable=refused.retryable, position=position)
         if refused.request == 0:
             log.error("the dispatcher refused the offered service codes: %s", error)
         elif (reader := self._readers.get(refused.request)) is not None:

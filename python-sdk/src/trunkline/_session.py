@@ -44,7 +44,7 @@ def decode(kind: type[P], frame: Frame) -> P | None:
 
 
 def session_lost(reason: str) -> TrunklineError:
-    return TrunklineError("SESSION_LOST", reason, retryable=True)
+    return TrunklineError._of_call("SESSION_LOST", reason, retryable=True)
 
 
 class SessionHost(Protocol):
@@ -100,7 +100,7 @@ class Session:
     def check_size(self, size: int) -> None:
         if size > self.peer.max_message:
             text = f"the message is {size} bytes, but the dispatcher accepts at most {self.peer.max_message}"
-            raise TrunklineError("MESSAGE_TOO_LARGE", text)
+            raise TrunklineError._of_call("MESSAGE_TOO_LARGE", text)
 
     def _enqueue(self, message: bytes) -> None:
         if not self.is_open:
@@ -178,7 +178,7 @@ class Session:
             self._batches_received += 1
         elif error.fault == "version" and batch[error.at + 5] == Type.BYE:
             text = f"the dispatcher uses protocol version {batch[error.at + 4]}"
-            self.end(TrunklineError("VERSION_UNSUPPORTED", text))
+            self.end(TrunklineError._of_call("VERSION_UNSUPPORTED", text))
             return
         log.warning("dropped a batch: %s", error)
 
@@ -231,7 +231,7 @@ class Session:
             if bye := decode(payloads.Bye, item):
                 self.unread_from = item.route.sequence
                 self.flush()
-                self.end(TrunklineError(bye.code or "CLOSED", bye.message, retryable=bye.retryable))
+                self.end(TrunklineError._of_call(bye.code or "CLOSED", bye.message, retryable=bye.retryable))
         else:
             self._host.on_message(item)
 

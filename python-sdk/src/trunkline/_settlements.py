@@ -123,7 +123,9 @@ class Settlements:
             if waiter.done():
                 continue
             if any(first <= sequence <= last for first, last in failed) or (settled.code and not failed):
-                waiter.set_exception(TrunklineError(code, settled.message or f"message {sequence} is not held"))
+                waiter.set_exception(
+                    TrunklineError._of_call(code, settled.message or f"message {sequence} is not held")
+                )
             else:
                 waiter.set_result(None)
 
@@ -132,7 +134,7 @@ class Settlements:
             for _, waiter in call.waiters:
                 if not waiter.done():
                     text = "the session or the consumer ended before the reply: the message may be redelivered"
-                    waiter.set_exception(TrunklineError("DISCONNECTED", text, retryable=True))
+                    waiter.set_exception(TrunklineError._of_call("DISCONNECTED", text, retryable=True))
         self._unsent.clear()
         self._unanswered.clear()
         self._reported = self.begun

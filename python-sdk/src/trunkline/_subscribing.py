@@ -65,7 +65,7 @@ class SubscribeOptions(TypedDict, total=False):
 
 def start_after(start: After) -> payloads.Start:
     if not isinstance(start.epoch, bytes):
-        raise TrunklineError("OPTION_INVALID", "start.epoch must be bytes")
+        raise TrunklineError._of_call("OPTION_INVALID", "start.epoch must be bytes")
     return payloads.Start(payloads.AFTER, check_integer("start.sequence", start.sequence, 0, MAX_SEQUENCE), start.epoch)
 
 
@@ -89,7 +89,7 @@ class Stream(Reader):
             self.position = Position(payloads.Start(payloads.LIVE if start == "live" else payloads.KEPT))
         removals = options.get("removals", False)
         if not isinstance(removals, bool):
-            raise TrunklineError("OPTION_INVALID", "removals must be a bool")
+            raise TrunklineError._of_call("OPTION_INVALID", "removals must be a bool")
         expression = check_text("filter", options.get("filter", ""))
         self._request = payloads.Request(
             params=encode_params(params),
@@ -335,7 +335,7 @@ class Stream(Reader):
         if end.code in ("", "COMPLETED") or (end.code == "EXITED" and end.exit == 0):
             self._complete()
         else:
-            self.finish(TrunklineError(end.code, end.message, retryable=end.retryable, exit=end.exit))
+            self.finish(TrunklineError._of_call(end.code, end.message, retryable=end.retryable, exit=end.exit))
 
     def _on_gap(self, gap: payloads.Gap) -> None:
         if gap.request not in (0, self.id):
@@ -363,7 +363,9 @@ def check_execution(execution: object) -> str:
     length = len(key.encode("utf-16-le")) // 2
     # An empty key means no key on the wire, so the call would be shared.
     if not 1 <= length <= MAX_EXECUTION:
-        raise TrunklineError("OPTION_INVALID", f"execution must have 1 to {MAX_EXECUTION} characters, not {length}")
+        raise TrunklineError._of_call(
+            "OPTION_INVALID", f"execution must have 1 to {MAX_EXECUTION} characters, not {length}"
+        )
     return key
 
 
@@ -389,7 +391,7 @@ class Call(Stream):
         super().on_lost(reason)
         if self.origin and not self._is_repeatable:
             text = "the session ended before the reply: check whether the action has taken effect before you repeat it"
-            self.finish(TrunklineError("DISCONNECTED", text, retryable=True))
+            self.finish(TrunklineError._of_call("DISCONNECTED", text, retryable=True))
 
     def request(self, session: Session) -> payloads.Request:
         request = super().request(session)
@@ -446,9 +448,11 @@ class Call(Stream):
         if doubt is not None:
             raise incomplete_answer(doubt.reason)
         if last is None:
-            raise TrunklineError("COMPLETED", f"service {self.code} ended the stream without a response")
+            raise TrunklineError._of_call("COMPLETED", f"service {self.code} ended the stream without a response")
         if self._is_result_hidden:
-            raise TrunklineError("FORBIDDEN", f"the role's filter hides the final response of service {self.code}")
+            raise TrunklineError._of_call(
+                "FORBIDDEN", f"the role's filter hides the final response of service {self.code}"
+            )
         return last
 
 
@@ -502,7 +506,7 @@ class Subscription(SubscriptionInfo):
     async def receive(self, timeout: float | None = None) -> Message:
         """Returns the next message. Raises TIMEOUT, or NOT_SUBSCRIBED if the stream has completed."""
         if (message := await self._next_message(deadline_of(timeout))) is None:
-            raise TrunklineError("NOT_SUBSCRIBED", "the subscription has ended")
+            raise TrunklineError._of_call("NOT_SUBSCRIBED", "the subscription has ended")
         return message
 
     async def _next_message(self, deadline: float | None) -> Message | None:

@@ -73,7 +73,7 @@ class _Feed(Stream):
             super().on_accepted(route, accepted)
         else:
             text = f"service {self.code} does not retain its keys, so a table would be incomplete"
-            self.finish(TrunklineError("OPTION_INVALID", f'{text}: set "keep": "lastPerKey"'), cancel=True)
+            self.finish(TrunklineError._of_call("OPTION_INVALID", f'{text}: set "keep": "lastPerKey"'), cancel=True)
 
     def on_frame(self, frame: Frame) -> None:
         if frame.type != Type.LOAD:
@@ -191,7 +191,7 @@ class TableState:
             self._apply(key, message)
             if len(self._target) + len(self._undecoded) > self._max_keys:
                 text = f"the table has more than {self._max_keys} keys (max_keys)"
-                self.finish(TrunklineError("LIMIT_EXCEEDED", text))
+                self.finish(TrunklineError._of_call("LIMIT_EXCEEDED", text))
             if self.is_ended:
                 return
         self._update_status()
@@ -318,7 +318,7 @@ class TableState:
             # A stream that has completed has sent its whole state.
             self._show_target()
             self._is_complete = not self._undecoded
-            error = None if self._is_complete else TrunklineError("BODY_INVALID", UNDECODED)
+            error = None if self._is_complete else TrunklineError._of_call("BODY_INVALID", UNDECODED)
             self.finish(error, "the stream has completed")
         else:
             self.finish(failure or incomplete_answer("history"))
@@ -396,7 +396,7 @@ class TableState:
             text = f"the table of service {self.code} is still {status} after {timeout} s"
             raise timed_out(f"{text}: {reason}" if reason else text) from None
         if self.is_ended and not self._is_complete:
-            raise self.error or TrunklineError("CLOSED", self.status[1])
+            raise self.error or TrunklineError._of_call("CLOSED", self.status[1])
 
     def watch(self) -> Watcher:
         self.requests.owner.check()

@@ -36,7 +36,7 @@ async def fetch_token(source: TokenSource) -> Secret[str]:
         if not is_own_failure(error):
             raise
         text = f"cannot obtain a token: {type(error).__name__}: {describe(error)}"
-        raise TrunklineError("UNAUTHENTICATED", text, retryable=True) from error
+        raise TrunklineError._of_call("UNAUTHENTICATED", text, retryable=True) from error
 
 
 class TokenRenewal:
@@ -86,6 +86,6 @@ class TokenRenewal:
         self._session.send(Type.RENEW, payloads.Renew(token.reveal()))
         expiry = await self._answer
         if expiry.code:
-            raise TrunklineError(expiry.code, expiry.message)
+            raise TrunklineError._of_call(expiry.code, expiry.message)
         self._token = token
         return expiry.remaining_ms

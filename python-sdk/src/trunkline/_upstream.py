@@ -45,9 +45,16 @@ def _encode(value: object) -> Output:
     return Content(flags, encode_meta(Meta(value.tag, value.key, value.attrs, value.content_type)), body)
 
 
-def _handler_failed() -> TrunklineError:
+def _handler_failed(*, retryable: bool = False) -> TrunklineError:
     # Subscribers get no details, because the text of an exception can contain secrets.
-    return TrunklineError("HANDLER_FAILED", "the provider's handler raised an exception")
+    return TrunklineError("HANDLER_FAILED", "the provider's handler raised an exception", retryable=retryable)
+
+
+def _hidden(error: TrunklineError) -> TrunklineError:
+    """Replaces the error of a handler's own call, which concerns other services and hosts."""
+    if error.code == "OUTCOME_UNKNOWN":
+        return TrunklineError(error.code, "the command may or may not have run")
+    return _handler_failed(retryable=error.retryable)
 
 
 def _reportable(error: TrunklineError) -> TrunklineError:
@@ -217,7 +224,10 @@ class Upstream:
 
     def _on_error(self, error: BaseException) -> None:
         code = self.route.code
-        if isinstance(error, TrunklineError):
+        if isinstance(error, TrunklineError) and error._is_failed_call and not self.is_over:
+            log.error("the handler of service %d failed", code, exc_info=error)
+            self._fail(_hidden(error))
+        elif isinstance(error, TrunklineError):
             failure = _reportable(error)
             if failure.code == "PARAMS_INVALID" and not self.is_accepted:
                 log.info("service %d refused a request: %s", code, failure)

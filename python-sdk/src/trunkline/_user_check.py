@@ -32,4 +32,4 @@ class UserCheck:
         )
         # The previous user is not named, because the next one may see this message.
         text = f"the client has closed, because its user has changed to {user}. {advice}"
-        return TrunklineError("UNAUTHENTICATED", text)
+        return TrunklineError._of_call("UNAUTHENTICATED", text)

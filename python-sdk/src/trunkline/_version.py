@@ -20,4 +20,4 @@ def refuse_older_dispatcher(address: str, reported: str) -> TrunklineError | Non
     if _major(version) >= _major(VERSION):
         return None
     text = f"the dispatcher at {address} runs Trunkline {version}, but this process runs {VERSION}"
-    return TrunklineError("VERSION_UNSUPPORTED", f"{text}: upgrade the dispatcher first")
+    return TrunklineError._of_call("VERSION_UNSUPPORTED", f"{text}: upgrade the dispatcher first")

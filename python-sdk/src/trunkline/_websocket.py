@@ -77,7 +77,9 @@ async def open_websocket(address: Address, events: LinkEvents, context: ssl.SSLC
     try:
         socket = await _connect(address, context)
     except ssl.SSLCertVerificationError as error:
-        raise TrunklineError("HANDSHAKE_REFUSED", f"the certificate is not trusted: {error.verify_message}") from error
+        raise TrunklineError._of_call(
+            "HANDSHAKE_REFUSED", f"the certificate is not trusted: {error.verify_message}"
+        ) from error
     except (WebSocketException, EOFError) as error:
         raise ConnectionError(str(error)) from error
     if socket.subprotocol != _SUBPROTOCOL:

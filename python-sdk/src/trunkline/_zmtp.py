@@ -75,7 +75,7 @@ class ZmtpLink(asyncio.Protocol):
             return False
         if buffer[_MECHANISM] != _GREETING[_MECHANISM]:
             text = "the dispatcher requires CURVE, which the Python SDK does not support: use a wss:// address"
-            raise TrunklineError("HANDSHAKE_REFUSED", text)
+            raise TrunklineError._of_call("HANDSHAKE_REFUSED", text)
         del buffer[: len(_GREETING)]
         self._is_greeted = True
         self._write(_command(b"\x05READY\x0bSocket-Type\x00\x00\x00\x06DEALER"))
@@ -111,7 +111,7 @@ class ZmtpLink(asyncio.Protocol):
             self._write(_command(b"\x04PONG" + command[7:23]))
         elif command.startswith(b"\x05ERROR"):
             reason = command[7:].decode(errors="replace")
-            raise TrunklineError("HANDSHAKE_REFUSED", f"the peer rejected the connection: {reason!r}")
+            raise TrunklineError._of_call("HANDSHAKE_REFUSED", f"the peer rejected the connection: {reason!r}")
 
 
 async def open_zmtp(address: Address, events: LinkEvents) -> Link:

@@ -94,7 +94,7 @@ class Subscription(SubscriptionInfo):
     def receive(self, timeout: float | None = None) -> Message:
         """Returns the next message. Raises TIMEOUT, or NOT_SUBSCRIBED if the stream has completed."""
         if (message := self._next_message(deadline_of(timeout))) is None:
-            raise TrunklineError("NOT_SUBSCRIBED", "the subscription has ended")
+            raise TrunklineError._of_call("NOT_SUBSCRIBED", "the subscription has ended")
         return message
 
     def events(self) -> Iterator[Event]:
@@ -327,13 +327,13 @@ _ASYNC_HANDLER = "the blocking API needs a plain function as the handler: use tr
 def _check_blocking(handler: Callable[..., object]) -> None:
     check_handler(handler)
     if is_async(handler):
-        raise TrunklineError("OPTION_INVALID", _ASYNC_HANDLER)
+        raise TrunklineError._of_call("OPTION_INVALID", _ASYNC_HANDLER)
 
 
 def _call_blocking(handler: Callable[[QueueMessage], object], message: QueueMessage) -> None:
     check_result(result := handler(message))
     if inspect.isawaitable(result):
-        raise TrunklineError("OPTION_INVALID", _ASYNC_HANDLER)
+        raise TrunklineError._of_call("OPTION_INVALID", _ASYNC_HANDLER)
 
 
 class Client:
@@ -520,7 +520,7 @@ def command(
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.sync.connect: use trunkline.command for an asyncio one"
-        raise TrunklineError("OPTION_INVALID", text)
+        raise TrunklineError._of_call("OPTION_INVALID", text)
     attempt = Command(client._client._router.requests, code, params, execution, trace)
     with contextlib.suppress(LoopStoppedError):
         return client._loop.wait(lambda: client._client._run_command(attempt, timeout))
@@ -547,7 +547,7 @@ def push(
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.sync.connect: use trunkline.push for an asyncio one"
-        raise TrunklineError("OPTION_INVALID", text)
+        raise TrunklineError._of_call("OPTION_INVALID", text)
     event = Push(code, body, params, user, options)
     with contextlib.suppress(LoopStoppedError):
         return client._loop.wait(lambda: client._client._push(event, timeout))

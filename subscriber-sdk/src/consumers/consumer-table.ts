@@ -65,7 +65,7 @@ export class ConsumerTable {
       this.remove(entry);
       const text = `the request is ${length} bytes, but the dispatcher accepts at most ${session.peerMaxMessage}`;
       // End the consumer in a microtask, so that the caller of `consume` can add listeners first.
-      Promise.resolve().then(() => entry.consumer.ended(new TrunklineError('MESSAGE_TOO_LARGE', text)));
+      Promise.resolve().then(() => entry.consumer.ended(TrunklineError.ofCall('MESSAGE_TOO_LARGE', text)));
       return;
     }
     session.send({ type: Type.REQUEST, code }, bytes);
@@ -184,7 +184,7 @@ export class ConsumerTable {
 
   private end(consumer: Consumer, code: string, message: string): void {
     for (const entry of this.entries.values()) if (entry.consumer === consumer) this.remove(entry);
-    consumer.ended(new TrunklineError(knownCode(code, 'SERVICE_REMOVED'), message || undefined));
+    consumer.ended(TrunklineError.ofCall(knownCode(code, 'SERVICE_REMOVED'), message || undefined));
   }
 
   private accepted(session: Session, batch: Uint8Array, at: number): boolean {
@@ -215,7 +215,7 @@ export class ConsumerTable {
     this.remove(entry);
     const { code, message, retryable, position } = answer;
     const more = { retryable, position: position === 0 ? undefined : position };
-    entry.consumer.ended(new TrunklineError(knownCode(code, 'REFUSED'), message || undefined, more));
+    entry.consumer.ended(TrunklineError.ofCall(knownCode(code, 'REFUSED'), message || undefined, more));
     return true;
   }
 

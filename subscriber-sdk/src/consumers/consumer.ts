@@ -425,7 +425,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   private handlerFailed(message: QueueMessage, error: unknown): void {
     this.failed(error, 'message');
-    this.settleFor(message, new TrunklineError('HANDLER_FAILED', reasonOf(error), { cause: error }));
+    this.settleFor(message, TrunklineError.ofCall('HANDLER_FAILED', reasonOf(error), { cause: error }));
   }
 
   // ---- Iteration ----
@@ -441,7 +441,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   private iterate(): MessageIterator<QueueMessage> {
     if (this.handler !== undefined || this.loop !== undefined) {
-      throw new TrunklineError('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
+      throw TrunklineError.ofCall('STATE_INVALID', 'the consumer already has a handler or a for-await loop');
     }
     this.loop = new MessageIterator<QueueMessage>(this.source, this.waiting);
     if (this.state === 'ended' || this.stopping !== undefined) this.loop.end(this.failure);
@@ -475,7 +475,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     },
     done: (message, left) => {
       if (this.fields.auto)
-        this.settleFor(message, left ? new TrunklineError('ABORTED', 'the for-await loop exited') : undefined);
+        this.settleFor(message, left ? TrunklineError.ofCall('ABORTED', 'the for-await loop exited') : undefined);
       this.reportEnd(message);
       this.finishIteration(message);
     },
@@ -718,7 +718,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private end(): void {
     this.side.leave(this);
     this.resetSession();
-    this.endedBy = new TrunklineError('CLOSED', 'the consumer was closed');
+    this.endedBy = TrunklineError.ofCall('CLOSED', 'the consumer was closed');
     this.move('ended');
     this.acceptance.reject(this.endedBy);
     this.loop?.end(undefined);

@@ -55,7 +55,7 @@ export async function purgeInSteps(
     } catch (error) {
       if (scan === '' || dryRun || !(error instanceof TrunklineError)) throw error;
       const message = `${error.message} (the purge has deleted at least ${total?.purged ?? 0} messages)`;
-      throw new TrunklineError(error.code, message, { retryable: error.retryable, cause: error });
+      throw TrunklineError.ofCall(error.code, message, { retryable: error.retryable, cause: error });
     }
   };
   // The first request only fixes the range of messages.
@@ -71,12 +71,15 @@ export async function purgeInSteps(
 /** A misspelled `dryRun` would delete messages, so an unknown option is an error here instead of a warning. */
 function readDryRun(options: Lenient<PurgeOptions>): boolean {
   if (typeof options !== 'object' || options === null)
-    throw new TrunklineError('OPTION_INVALID', 'the options of purgeMatching must be an object');
+    throw TrunklineError.ofCall('OPTION_INVALID', 'the options of purgeMatching must be an object');
   const { dryRun, onProgress, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new TrunklineError('OPTION_INVALID', `unknown option ${unknown}: purgeMatching takes dryRun and onProgress`);
+    throw TrunklineError.ofCall(
+      'OPTION_INVALID',
+      `unknown option ${unknown}: purgeMatching takes dryRun and onProgress`,
+    );
   if (onProgress !== undefined && typeof onProgress !== 'function')
-    throw new TrunklineError('OPTION_INVALID', 'onProgress must be a function');
+    throw TrunklineError.ofCall('OPTION_INVALID', 'onProgress must be a function');
   return flag('dryRun', dryRun);
 }

@@ -242,7 +242,10 @@ export class QueueAdmin {
   async purge(code: number, options?: { readonly filter?: unknown; readonly dryRun?: unknown }): Promise<number> {
     // No compiler stops a JavaScript program that expects these options to spare messages.
     if (typeof options === 'object' && options !== null && ((options.filter ?? '') !== '' || options.dryRun))
-      throw new TrunklineError('OPTION_INVALID', 'purge deletes all messages, and takes no options: use purgeMatching');
+      throw TrunklineError.ofCall(
+        'OPTION_INVALID',
+        'purge deletes all messages, and takes no options: use purgeMatching',
+      );
     return (await this.call<{ purged: number }>({ do: 'purge', code })).purged;
   }
 

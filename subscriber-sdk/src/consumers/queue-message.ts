@@ -169,5 +169,5 @@ function ignoreUnhandled(answer: Promise<void>): Promise<void> {
 }
 
 export function notHeld(sequence: number, message = 'is not held by this consumer'): TrunklineError {
-  return new TrunklineError('NOT_HELD', `message ${sequence} ${message}`);
+  return TrunklineError.ofCall('NOT_HELD', `message ${sequence} ${message}`);
 }

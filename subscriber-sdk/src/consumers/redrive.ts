@@ -88,7 +88,10 @@ export async function redriveInSteps(
     } catch (error) {
       if (dryRun || !total?.redriven || !(error instanceof TrunklineError)) throw error;
       const moved = `earlier steps moved ${total.uncertain ? 'at least ' : ''}${total.redriven}`;
-      throw new TrunklineError(error.code, `${error.message} (${moved})`, { retryable: error.retryable, cause: error });
+      throw TrunklineError.ofCall(error.code, `${error.message} (${moved})`, {
+        retryable: error.retryable,
+        cause: error,
+      });
     }
   };
   // This request examines nothing. It obtains the ID with which the first step can be repeated after a reconnect.

@@ -225,7 +225,7 @@ export class Settlements implements Flushable {
     };
     const errorFor = (sequence: number) => {
       const known = knownCode(code, 'NOT_HELD');
-      return known === 'NOT_HELD' ? notHeld(sequence) : new TrunklineError(known, message || undefined);
+      return known === 'NOT_HELD' ? notHeld(sequence) : TrunklineError.ofCall(known, message || undefined);
     };
     const waiters = this.waiting.get(call);
     this.waiting.delete(call);
@@ -260,5 +260,5 @@ function sameOptions(one: SettleOptions, other: SettleOptions): boolean {
 
 function disconnectedError(): TrunklineError {
   const message = 'the session or the consumer ended before the dispatcher replied: the message may be redelivered';
-  return new TrunklineError('DISCONNECTED', message, { retryable: true });
+  return TrunklineError.ofCall('DISCONNECTED', message, { retryable: true });
 }

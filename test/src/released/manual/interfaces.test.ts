@@ -53,15 +53,14 @@ test(`the programs in the manual of ${LAST_RELEASE} compile against the current 
 
 /** Returns the configurations that a block can stand for, since most show only a part of a file. */
 function formsOf(shown: object): object[] {
-  const frame = { listen: ['tcp://127.0.0.1:7400'], dataDirectory: 'data', services: [{ code: 1 }] };
+  const frame = { listen: ['tcp://127.0.0.1:7400'], dataDirectory: 'data', services: [{ code: 1 }, { code: 1001 }] };
   const api = { http: 'https://api.example', budget: '60/1m' };
   const poll = { name: 'api', path: '/', every: '1m' };
-  const restricted = [{ code: 1 }, { code: 1001 }];
   return [
     shown,
     { services: [shown].flat().map((service) => ({ code: 1, ...service })) },
-    { services: restricted, access: { roles: {}, ...shown } },
-    { services: restricted, access: { roles: shown } },
+    { access: { roles: {}, ...shown } },
+    { access: { roles: shown } },
     { cluster: { name: 'shop', node: 'a', nats: ['nats://127.0.0.1:4222'], ...shown } },
     { sources: { api: { ...api, ...shown } }, services: [{ code: 1, source: poll }] },
     { sources: { api }, services: [{ code: 1, source: { ...poll, ...shown } }] },
