@@ -442,7 +442,7 @@ class Deliveries(Reader):
     def _resume(self, epoch: bytes, sequence: int) -> None:
         """Continues from the position of a private group, unless the queue has restarted its sequence numbering."""
         position = self._position
-        if position is None or position.epoch != epoch or sequence < position.requested:
+        if position is None or not epoch or position.epoch != epoch or sequence < position.requested:
             if position is not None:
                 self._report(HISTORY_LOST)
             position = self._position = ResumePosition(epoch, sequence)

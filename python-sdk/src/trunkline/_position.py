@@ -41,12 +41,13 @@ class Position:
 
     def begin(self, accepted: payloads.Accepted, joined: int) -> tuple[int, bool]:
         """Applies ACCEPTED. Returns the sequence that live responses follow, and whether the history was replaced."""
-        is_new_epoch = self.epoch not in (b"", accepted.epoch)
+        # Without an epoch, nothing shows that the numbering continues, and a kept position would hide a new run.
+        is_new_epoch = self._is_known and (not accepted.epoch or accepted.epoch != self.epoch)
         was_empty = self._is_known and self.sequence == 0 and not self._ahead and joined == 0
         is_start_valid = True
         if is_new_epoch or not self._is_known:
             self._ahead.clear()
-            is_start_valid = not is_new_epoch and self._start.epoch in (b"", accepted.epoch)
+            is_start_valid = not is_new_epoch and self._has_start(accepted.epoch, joined)
             resumes = self._start.from_ == payloads.AFTER and is_start_valid
             self.sequence = self._start.sequence if resumes else 0
             self._since = self._start.sequence if resumes else joined
@@ -60,8 +61,14 @@ class Position:
         self._is_known = True
         self._is_late = accepted.late
         self._snapshot_limit = accepted.position
-        self.is_gap_due = not was_empty and (is_new_epoch or (self._is_resuming and not accepted.resumed))
+        # The dispatcher takes a position without an epoch for one of its own, so its `resumed` proves nothing.
+        is_continued = accepted.resumed and (is_start_valid or bool(self._start.epoch))
+        self.is_gap_due = not was_empty and (is_new_epoch or (self._is_resuming and not is_continued))
         return joined, not is_start_valid
+
+    def _has_start(self, epoch: bytes, joined: int) -> bool:
+        """A start position without an epoch that the stream has not reached may be that of an earlier run."""
+        return self._start.epoch == epoch if self._start.epoch else self._start.sequence <= joined
 
     @property
     def _expects_delayed(self) -> bool:

@@ -599,7 +599,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Continues from the position of a consumer without a group, unless the queue has restarted its sequence numbering. */
   private resumeIn({ epoch, sequence }: AcceptedEvent): void {
     const before = this.resumePosition;
-    const isKept = before !== undefined && sameBytes(this.epoch, epoch) && sequence >= before.requested;
+    const isSameEpoch = epoch.length > 0 && sameBytes(this.epoch, epoch);
+    const isKept = before !== undefined && isSameEpoch && sequence >= before.requested;
     this.epoch = epoch.slice();
     this.resumePosition = isKept ? before : new ResumePosition(sequence);
     this.resumePosition.beginSession();

@@ -369,7 +369,8 @@ export class SubscriptionEntry implements SubscriptionOwner {
     if (answer) this.set(FLAG_ANSWER, true);
     if (partial) this.set(FLAG_PARTIAL, true);
     if (partial && this.epoch === '' && (this.flags & FLAG_CALL) !== 0) this.input.gap(JOINED_LATE);
-    const epochChanged = this.epoch !== '' && this.epoch !== epoch;
+    // Without an epoch, nothing shows that the numbering continues, and a kept position would hide a new run's responses.
+    const epochChanged = this.resume !== NO_POSITION && (epoch === '' || this.epoch !== epoch);
     // Report no gap if the stream was empty before the reconnect and is still empty, because nothing is known to be
     // lost.
     const empty = this.resume !== NO_POSITION && !this.hasBegun && this.joined === 0;
@@ -378,9 +379,11 @@ export class SubscriptionEntry implements SubscriptionOwner {
       this.resume = NO_POSITION;
     }
     let known = true;
+    const isUnnamed = this.from.epoch.length === 0;
     if (this.resume === NO_POSITION) {
       const { from, sequence, epoch: named } = this.from;
-      known = named.length === 0 || paramsKey(named) === epoch;
+      // A position without an epoch that the stream has not reached may be that of an earlier run.
+      known = !epochChanged && (isUnnamed ? sequence <= this.joined : paramsKey(named) === epoch);
       const resumes = from === payload.StartFrom.AFTER && known;
       this.resume = resumes ? sequence : 0;
       this.since = resumes ? sequence : this.joined;
@@ -392,7 +395,9 @@ export class SubscriptionEntry implements SubscriptionOwner {
     if (!snapshot) this.resume = this.joined;
     this.epoch = epoch;
     this.set(FLAG_LATE, late);
-    this.set(FLAG_GAP_DUE, !empty && (epochChanged || (this.resuming && !resumed)));
+    // The dispatcher takes a position without an epoch for one of its own, so its `resumed` proves nothing.
+    const isContinued = resumed && (known || !isUnnamed);
+    this.set(FLAG_GAP_DUE, !empty && (epochChanged || (this.resuming && !isContinued)));
     return this.gapDue && (epochChanged || !known);
   }
 
