@@ -18,6 +18,9 @@ import type { Watcher } from './live-views.js';
 /** Maximum number of concurrent live views per session. */
 const MAX_WATCHED = 100;
 
+/** The highest sequence number at which a live view starts, which leaves room for all its updates. */
+const MAX_START = 2 ** 48;
+
 const encoder = new TextEncoder();
 
 /**
@@ -39,7 +42,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
     const params = decodeParams(fields.params);
     const caller = callerOf(peer);
     if (isLive(params)) {
-      watch(admin, caller, params, peer, request);
+      watch(admin, caller, params, peer, fields);
       return;
     }
     const answered = admin
@@ -88,7 +91,7 @@ function reply(peer: Peer, request: number, body: Uint8Array): void {
   // The response header needs an unused subscription ID (line ID). The ID is not registered for routing, because no
   // further messages will use it.
   const line = peer.core.lines.reserve();
-  accept(peer, request, line);
+  accept(peer, request, line, 0);
   respond(peer, line, 1, Flag.FINAL | Flag.JSON, body);
 }
 
@@ -101,10 +104,11 @@ function checkLength(peer: Peer, body: Uint8Array): void {
   );
 }
 
-function accept({ session }: Peer, request: number, line: number): void {
-  session.sendEncoded(
-    singleMessage({ type: Type.ACCEPTED, line }, payload.accepted.encode({ request, status: 'live' })),
-  );
+/** Every accepted request numbers its own responses, so it has its own epoch (PROTOCOL.md M-74). */
+function accept({ session, core }: Peer, request: number, line: number, sequence: number): void {
+  const epoch = core.epoch(core.nextStreamSerial());
+  const accepted = payload.accepted.encode({ request, status: 'live', epoch });
+  session.sendEncoded(singleMessage({ type: Type.ACCEPTED, line, sequence }, accepted));
 }
 
 function respond({ session }: Peer, line: number, sequence: number, flags: number, body: Uint8Array): void {
@@ -115,7 +119,7 @@ function respond({ session }: Peer, line: number, sequence: number, flags: numbe
 }
 
 /** @throws TrunklineError REQUEST_INVALID, LIMIT_EXCEEDED, or any error of `Admin.watch`. */
-function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, request: number): void {
+function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, { request, start }: payload.Request): void {
   const { requests, consumers, core } = peer;
   if (requests.has(request) || consumers.has(request)) {
     throw new TrunklineError('REQUEST_INVALID', `request id ${request} is in use`);
@@ -127,7 +131,9 @@ function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, reques
       retryable: true,
     });
   }
-  const watcher = new SessionWatcher(peer, request);
+  // A client whose last view had no epoch may not notice the new one, and would skip the updates up to its position.
+  const sequence = Math.min(start.sequence, MAX_START);
+  const watcher = new SessionWatcher(peer, request, sequence);
   try {
     watcher.end = admin.watch(caller, params, watcher);
   } catch (error) {
@@ -135,7 +141,7 @@ function watch(admin: Admin, caller: Caller, params: unknown, peer: Peer, reques
     throw error;
   }
   consumers.set(request, watcher);
-  accept(peer, request, watcher.line);
+  accept(peer, request, watcher.line, sequence);
 }
 
 /** A session's subscription to a live view. */
@@ -145,11 +151,11 @@ class SessionWatcher implements Watcher, QueueReader {
   /** Stops the live view. Assigned immediately after construction. */
   end: () => void = () => {};
   readonly flow = new ReaderFlow();
-  private sequence = 0;
 
   constructor(
     private readonly peer: Peer,
     private readonly request: number,
+    private sequence: number,
   ) {
     this.line = peer.core.lines.allocate(this);
   }

@@ -60,7 +60,8 @@ class LiveView implements TimerOwner {
     this.ask()
       .then((text) => this.answered(encoder.encode(text)))
       // Ignore errors after closing. Reporting them could end a newer live view of the same query.
-      .catch((error) => this.closed || this.onFailed(error))
+      // The watchers of a stopping node keep their view, which continues in their next session.
+      .catch((error) => this.closed || this.core.stopping || this.onFailed(error))
       .finally(() => {
         this.refreshing = false;
       });

@@ -97,6 +97,20 @@ test('an upgrade of a cluster allows failed requests only while all nodes are do
   assert.equal(during('queues/http-recorded', [[107, 'confirmed', { id: 1, dueMs: 0 }]]), 1);
 });
 
+test('an admin view may stand still only during the upgrade of a cluster', () => {
+  const frozen = (deployment: string, name: string, until: number) =>
+    broken(deployment, 'streams/ws-admin-view', [
+      ...event(name, 'node1'),
+      [96, 'opened', { freshMs: 6000, skips: true }],
+      [96, 'status', { state: 'live', reason: '' }],
+      [until, 'closed', {}],
+    ]);
+  assert.equal(frozen('replicated', 'upgrade', 110), 0);
+  assert.equal(frozen('replicated', 'upgrade', 200), 1);
+  assert.equal(frozen('replicated', 'rolling restart', 110), 1);
+  assert.equal(frozen('single', 'upgrade', 110), 1);
+});
+
 test('a restart closes AMQP connections only with reply code 320', () => {
   const closed = (code: number) =>
     broken('single', 'queues/amqp-connection', [

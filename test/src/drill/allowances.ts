@@ -278,7 +278,16 @@ const GAPS: readonly Allowance[] = [
   },
 ];
 
-export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...COSTS, ...REPEATS, ...GAPS];
+const OLD_VIEWS: Allowance = {
+  kind: 'outdated',
+  workload: /-admin-view$/,
+  during: CLUSTER_UPGRADE,
+  when: wholeEvent,
+  page: 'upgrading.md',
+  sentence: 'A live admin view of 1.5.0 that moves to another old node stands still until it reaches a new one.',
+};
+
+export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...COSTS, ...REPEATS, ...GAPS, OLD_VIEWS];
 
 function describes(allowance: Allowance, { kind, workload, error, factor = 1 }: Violation): boolean {
   if (allowance.kind !== kind || !allowance.workload.test(workload)) return false;

@@ -63,7 +63,7 @@ export function dispatcherFile(
       jwt: { secret: SECRET, roles: ['application', 'operator', 'even'] },
       roles: {
         application: { subscribe: 'all', provide: 'all', publish: 'all', consume: 'all', groups: 'all' },
-        operator: { admin: ['queues'] },
+        operator: { admin: ['view', 'queues'] },
         even: { subscribe: [1002, 2000 + revision], filter: 'tag == "even"' },
       },
     },

@@ -1,4 +1,5 @@
 import type { Area } from '../app/settings.js';
+import { adminView } from './admin-view.js';
 import { amqp } from './amqp.js';
 import { archive } from './archive.js';
 import { bulk } from './bulk.js';
@@ -47,6 +48,7 @@ export const WORKLOADS = [
   tenants,
   queueDefaults,
   bulk,
+  adminView,
 ];
 
 export const workloadsOf = (areas: readonly Area[]) => WORKLOADS.filter(({ area }) => areas.includes(area));
