@@ -43,7 +43,7 @@ export const tables: readonly TopTable[] = [
     view: 'sessions',
     sort: '-outboxBytes',
     key: ({ node, id }) => `${node} ${id}`,
-    more: ({ node, id }) => ({ show: 'session', id, node }),
+    more: ({ node, id, instance }) => ({ show: 'session', id, instance, node }),
     columns: columnsNamed(['id', 'name', 'requests', 'messagesIn', 'messagesOut', 'outboxBytes', 'lost']),
   },
   {

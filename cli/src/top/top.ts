@@ -261,13 +261,13 @@ export class Top {
     else if ([...key].length === 1) prompt.text += key;
   }
 
-  private answer({ id, name, node }: ViewRow, key: string): void {
+  private answer({ id, instance, name, node }: ViewRow, key: string): void {
     this.prompt = undefined;
     if (key !== 'y') {
       this.notice = 'cancelled';
       return;
     }
-    this.client.request(0, { params: { do: 'kick', session: id, node }, timeoutMs: 5000 }).then(
+    this.client.request(0, { params: { do: 'kick', session: id, instance, node }, timeoutMs: 5000 }).then(
       (answer) => {
         const { kicked } = answer.json() as { kicked: boolean };
         this.showNotice(kicked ? `closed session ${id} (${name})` : `session ${id} no longer exists`);

@@ -1,4 +1,4 @@
-import { printableJson } from '@trunkline/proto/internal';
+import { type Log, printableJson, silentLog } from '@trunkline/proto/internal';
 import { RecentEntries } from './recent-entries.js';
 
 /** Number of operators' actions, and of other entries, that are kept for the audit view. */
@@ -56,6 +56,8 @@ export class AuditTrail {
   onAuthenticationFailure: (reason: string) => void = () => {};
   /** Called for every event with the result FORBIDDEN. */
   onDenial: (what: string) => void = () => {};
+  /** Receives the admin actions that were not denied, so that they outlast a restart without an audit file. */
+  log: Log = silentLog;
 
   /**
    * @param date Returns the time in milliseconds since the Unix epoch.
@@ -71,10 +73,19 @@ export class AuditTrail {
     if (result === 'UNAUTHENTICATED') this.onAuthenticationFailure(`"${action}" requires other credentials`);
   }
 
-  /** Notes an admin action, which routine entries never displace unless it was denied. */
-  noteAction(subject: AuditSubject, action: string, target: string, result: string): void {
-    if (result === 'FORBIDDEN' || result === 'UNAUTHENTICATED') this.note(subject, action, target, result);
-    else this.add(subject, action, target, result, this.actions);
+  /**
+   * Notes an admin action, which routine entries never displace unless it was denied.
+   * @param level Of its line in the main log.
+   */
+  noteAction(subject: AuditSubject, action: string, target: string, result: string, level: keyof Log = 'info'): void {
+    if (result === 'FORBIDDEN' || result === 'UNAUTHENTICATED') {
+      this.note(subject, action, target, result);
+      return;
+    }
+    this.add(subject, action, target, result, this.actions);
+    const { session, name, role, address } = subject;
+    const client = { user: name.slice(0, MAX_TEXT), role, session, address };
+    this.log[level]({ action, target: target.slice(0, MAX_TEXT), result, ...client }, 'admin action');
   }
 
   /** @param name The client's self-reported name. */

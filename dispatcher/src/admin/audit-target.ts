@@ -27,8 +27,16 @@ export function auditTarget(fields: Fields): string {
     if (typeof value === 'string') return `${name} ${JSON.stringify(value.slice(0, MAX_VALUE))}`;
     return Number.isSafeInteger(value) ? `${name} ${value}` : [];
   });
+  parts.push(...redrivenRange(fields));
   if (id !== undefined && fields.to !== undefined) parts.push(`to ${shown(fields.to)}`);
   if (fields.params !== undefined) parts.push(`params ${writeJson(fields.params)!.slice(0, MAX_VALUE).toWellFormed()}`);
   if (fields.resetBudget === true) parts.push('resetBudget');
   return [...(id === undefined ? [] : [id]), ...parts].join(' ');
+}
+
+/** Names the messages to which a caller has limited a redrive. The steps of a whole one have ranges too, and share an entry. */
+function redrivenRange(fields: Fields): string[] {
+  const { after, until, step } = fields as { after: number; until: number; step?: unknown };
+  if (!('step' in fields) || step !== undefined || ![after, until].every(Number.isSafeInteger)) return [];
+  return [until === after + 1 ? `sequence ${until}` : `sequences ${after + 1} to ${until}`];
 }

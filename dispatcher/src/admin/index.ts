@@ -168,8 +168,9 @@ export class Admin {
     const isOpening = action.isOpening?.(fields) === true;
     const name = `${String(fields.do)}${fields.dryRun === true && !isOpening ? ' (dry run)' : ''}`;
     const at = this.cluster !== undefined && typeof fields.node === 'string' ? ` at ${shortName(fields.node)}` : '';
+    const level = action.isRoutine?.(fields) === true ? 'debug' : 'info';
     const note = (result: string) =>
-      this.dispatcher.core.audit.noteAction(auditSubjectOf(caller), name, `${target}${at}`.trimStart(), result);
+      this.dispatcher.core.audit.noteAction(auditSubjectOf(caller), name, `${target}${at}`.trimStart(), result, level);
     try {
       const answer = await run();
       if (action.auditsOnlyFailures !== true && !isOpening) note('ok');

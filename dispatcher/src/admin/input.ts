@@ -19,6 +19,15 @@ export interface InputSchema {
 
 export type Inputs = Readonly<Record<string, InputSchema & { readonly required?: boolean }>>;
 
+export const instanceInput = {
+  instance: {
+    description:
+      'The "instance" from the row of the object. The request then never reaches a successor with the same ID, code or name.',
+    type: 'integer',
+    minimum: 0,
+  },
+} as const satisfies Inputs;
+
 /** @throws TrunklineError PARAMS_INVALID */
 export function invalid(message: string): never {
   throw new TrunklineError('PARAMS_INVALID', message);

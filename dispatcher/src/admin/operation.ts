@@ -30,6 +30,8 @@ export interface Action extends Operation {
   readonly auditsOnlyFailures?: true;
   /** Whether a request only prepares the action. It is audited only if it fails, as a failure of the action itself. */
   readonly isOpening?: (fields: Fields) => boolean;
+  /** Whether applications send such a request with every write, so that the main log has it only at the level `debug`. */
+  readonly isRoutine?: (fields: Fields) => boolean;
   /** Whether the action can read, delete or move any message of a queue, which a role with a filter may not do. */
   readonly ignoresFilter?: true;
   /** Whether a role that lacks `right` may run the action with these fields, which are not validated yet. */

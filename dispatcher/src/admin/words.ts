@@ -98,3 +98,8 @@ export function backlogOf(group: { waiting: number; delayed?: number; prefetched
 
 /** The kinds of credentials that give a client a name. */
 export const CREDENTIAL_KINDS = ['jwt', 'token', 'password', 'key', 'certificate'] as const;
+
+/** Whether search input is a filter expression rather than plain text. */
+export function isFilter(text: string): boolean {
+  return /[=<>!]=|\w\s*[<>]\s*[-\w"'.]|&&|\|\||^\s*!|\w\(/.test(text);
+}

@@ -12,6 +12,7 @@ import { DeltaStore } from './delta-store.js';
 import { countingLog, Failures } from './failures.js';
 import { filterWarnings } from './filter-warnings.js';
 import { guarded } from './guarded.js';
+import { Instances } from './instances.js';
 import { Limits } from './limits.js';
 import { LineTable } from './lines.js';
 import { ScanScheduler } from './scan-scheduler.js';
@@ -92,6 +93,7 @@ export class Core implements Flushable {
   /** Reusable buffer for building stream epochs. The first 8 bytes are random and identify this process. */
   private readonly scratch = new Uint8Array(12);
   private generations = 0;
+  readonly instances: Instances;
   private streamSerial = 0;
   /** Cached result of `roughNow` for the current event-loop iteration, or -1. */
   private stepTime = -1;
@@ -114,6 +116,7 @@ export class Core implements Flushable {
     failures.watch('filter', () => this.counters.filterErrors);
     failures.watch('log', () => this.counters.droppedLogLines);
     audit.onAuthenticationFailure = (reason) => failures.note('authentication', reason);
+    audit.log = log;
     audit.onDenial = (what) => failures.note('permission', what);
     this.memory = new MemoryBudget(context, log, probe);
     this.deltas = new DeltaStore(this);
@@ -126,6 +129,7 @@ export class Core implements Flushable {
     this.refusedOrigins = new RefusedOrigins(context.clock, log, audit);
     this.claimWarnings = new ClaimWarnings(context.clock, log);
     this.scratch.set(context.random.bytes(8));
+    this.instances = new Instances(this.scratch.subarray(0, 6));
     this.filters = new FilterCompiler({
       onEvaluationError: () => this.counters.filterErrors++,
       onWarning: filterWarnings(context.clock, log),

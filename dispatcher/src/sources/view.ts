@@ -9,6 +9,8 @@ export type SourceRow = payload.SourceFigures & {
   readonly code?: number;
   /** The end of the source's pause, on the dispatcher's clock. */
   readonly pausedUntil?: number | undefined;
+  /** The time of the last error, on the dispatcher's clock. */
+  readonly lastErrorAt?: number;
 };
 
 /** The columns of the `sources` view, which lists the figures that providers report. */
@@ -52,6 +54,9 @@ export const sourceColumns = {
     (row) => row.resultAgeMs ?? 0,
   ),
   lastError: text('The most recent error.', ({ lastError }) => lastError),
+  lastErrorAt: integer('Time of that error, as Unix time in milliseconds, or 0.', ({ lastErrorAt }, at) =>
+    lastErrorAt === undefined ? 0 : dateOf(lastErrorAt, at),
+  ),
 } satisfies Columns<SourceRow>;
 
 /** The columns of the view, and the figures that are exported only as metrics. */

@@ -128,7 +128,8 @@ export const routes: Codec<Routes> = {
 };
 
 /** @internal */
-export interface SourceFigures extends Omit<generated.SourceFigures, 'resultAgeMs'> {
+export interface SourceFigures extends Omit<generated.SourceFigures, 'resultAgeMs' | 'lastErrorAgeMs'> {
+  lastErrorAgeMs?: number | undefined;
   resultAgeMs?: number | undefined;
 }
 /**

@@ -20,6 +20,8 @@ export interface RedriveOptions {
   readonly keepXDeath?: boolean;
   /** Reports the messages without moving them. Default: false. */
   readonly dryRun?: boolean;
+  /** @internal The console's guard against redriving a successor of the queue that it shows. */
+  readonly instance?: number;
   /** Called with the totals so far, about twice a second and at the end. */
   readonly onProgress?: (progress: RedriveResult) => void;
 }
@@ -62,7 +64,7 @@ type Step = RedriveResult & { readonly next?: number; readonly until: number; re
 export async function redriveInSteps(
   request: (params: object) => Promise<unknown>,
   code: number,
-  { filter, group, to, limit, keepXDeath, dryRun, onProgress }: Lenient<RedriveOptions>,
+  { filter, group, to, limit, keepXDeath, dryRun, instance, onProgress }: Lenient<RedriveOptions>,
 ): Promise<RedriveResult> {
   let total: RedriveResult | undefined;
   const send = async (more: object) => {
@@ -77,6 +79,7 @@ export async function redriveInSteps(
       limit: left,
       keepXDeath,
       dryRun,
+      instance,
       ...more,
       maxTimeMs: STEP_MS,
     };

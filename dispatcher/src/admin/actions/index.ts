@@ -1,5 +1,7 @@
 import { brokerActions } from '../amqp/actions.js';
+import { instanceInput } from '../input.js';
 import { type Action, atBroker } from '../operation.js';
+import { findSession } from '../views/sessions.js';
 import { backupActions } from './backup.js';
 import { invalidate } from './invalidate.js';
 import { kickCredential, kickUser } from './kick-user.js';
@@ -21,8 +23,11 @@ export const actions: Readonly<Record<string, Action>> = {
         maximum: Number.MAX_SAFE_INTEGER,
         required: true,
       },
+      ...instanceInput,
     },
-    run: async (dispatcher, { session }) => ({ kicked: dispatcher.kick(session as number) }),
+    run: async (dispatcher, { session, instance }) => ({
+      kicked: findSession(dispatcher, session, instance) !== undefined && dispatcher.kick(session as number),
+    }),
   },
   reload,
   invalidate,

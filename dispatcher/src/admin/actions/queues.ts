@@ -17,9 +17,9 @@ import { ReadWindow } from '../../queues/storage/read-window.js';
 import { nativeCopy, storedAt } from '../../queues/storage/stored-message.js';
 import { danglingReferences } from '../../routing/plan/reference-effects.js';
 import type { AdminContext } from '../context.js';
-import { type Fields, type Inputs, invalid } from '../input.js';
+import { type Fields, type Inputs, instanceInput, invalid } from '../input.js';
 import { type Action, unfiltered } from '../operation.js';
-import { isFilter } from '../query/text-search.js';
+import { isFilter } from '../words.js';
 import { declareQueue } from './declare-queue.js';
 import { checkFullPurge, purgeMatching, purgeMatchingInputs } from './purge-matching.js';
 import { prioritiesOf, queueOf } from './queue-lookup.js';
@@ -58,9 +58,10 @@ const actionsWith =
     right: 'queues',
     at: 'queue',
     summary,
-    inputs: { ...code, ...inputs },
+    inputs: { ...code, ...instanceInput, ...inputs },
     async run(dispatcher, fields, actor) {
       checkAmqpQueue(dispatcher, actor, fields.code as number, amqpRight);
+      checkInstance(dispatcher, fields, inputs === group);
       return run(dispatcher, fields, actor);
     },
   });
@@ -228,6 +229,15 @@ export const queueActions: Readonly<Record<string, Action>> = {
     },
   ),
 };
+
+/** @throws TrunklineError PARAMS_INVALID if the request is meant for an earlier queue or group. */
+function checkInstance(dispatcher: AdminContext, fields: Fields, isOfGroup: boolean): void {
+  if (fields.instance === undefined) return;
+  const object = isOfGroup ? groupOf(dispatcher, fields) : queueOf(dispatcher, fields);
+  if (dispatcher.core.instances.allows(object, fields.instance)) return;
+  const name = `${isOfGroup ? `group ${shown(fields.group)} of ` : ''}queue ${String(fields.code)}`;
+  invalid(`${name} has been replaced, or its dispatcher has restarted: read it again`);
+}
 
 async function pause(dispatcher: AdminContext, fields: Fields, paused: boolean): Promise<object> {
   const changed = groupOf(dispatcher, fields).pause(paused);

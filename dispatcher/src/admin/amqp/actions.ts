@@ -1,6 +1,6 @@
 import { shown, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
-import { type Fields, type Inputs, invalid } from '../input.js';
+import { type Fields, type Inputs, instanceInput, invalid } from '../input.js';
 import { type Action, unfiltered, type View } from '../operation.js';
 import type { BindingRow, ExchangeRow, OperatedBroker, PolicyRow, PublishedMessage, QueueTermsRow } from './broker.js';
 import { bindingInputs, exchangeInputs, policyInputs, queueInputs } from './inputs.js';
@@ -178,10 +178,13 @@ export const brokerActions: Readonly<Record<string, Action>> = {
         maxLength: 200,
         default: 'closed by an operator',
       },
+      ...instanceInput,
     },
-    run: async (dispatcher, { connection, reason }) => ({
-      closed: brokerOf(dispatcher).closeConnection(connection as number, reason as string),
-    }),
+    async run(dispatcher, { connection, reason, instance }) {
+      const broker = brokerOf(dispatcher);
+      const isMeant = dispatcher.core.instances.allows(dispatcher.broker!, instance);
+      return { closed: isMeant && broker.closeConnection(connection as number, reason as string) };
+    },
   },
   takeDefinitions: action(
     'Imports virtual hosts, policies, exchanges, queues and bindings from a RabbitMQ definitions export.',

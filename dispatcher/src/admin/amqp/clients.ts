@@ -15,6 +15,8 @@ export interface AmqpConnectionRow {
   readonly since: number;
 }
 
+export type ListedConnection = AmqpConnectionRow & { readonly instance: number };
+
 export interface AmqpChannelRow {
   readonly connection: number;
   readonly number: number;
@@ -42,9 +44,13 @@ export interface AmqpConsumerRow {
   readonly unacknowledged: number;
 }
 
-export const connections = listOfBroker<AmqpConnectionRow>(
+export const connections = listOfBroker<ListedConnection>(
   {
     id: integer('Connection ID, as used by the closeConnection action.', ({ id }) => id),
+    instance: integer(
+      'Changes when the broker starts, and with it the numbering of connections.',
+      (row) => row.instance,
+    ),
     name: text('Client address and server address of the connection.', ({ name }) => name),
     vhost: text('Virtual host of the connection.', ({ vhost }) => vhost),
     user: text('Login name of the client.', ({ user }) => user),
@@ -61,7 +67,10 @@ export const connections = listOfBroker<AmqpConnectionRow>(
       ({ since }) => since,
     ),
   },
-  (broker) => broker.connections(),
+  function* (broker, { core }) {
+    const instance = core.instances.of(broker);
+    for (const row of broker.connections()) yield { ...row, instance };
+  },
 );
 
 export const channels = listOfBroker<AmqpChannelRow>(

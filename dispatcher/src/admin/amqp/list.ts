@@ -18,11 +18,11 @@ export function brokerOf({ broker }: Pick<AdminContext, 'broker'>, actor: Actor 
  */
 export function listOfBroker<Row>(
   columns: List<Row>['columns'],
-  rows: (broker: OperatedBroker) => Iterable<Row>,
+  rows: (broker: OperatedBroker, dispatcher: AdminContext) => Iterable<Row>,
 ): List<Row> {
   return {
     columns,
-    all: (dispatcher) => (dispatcher.broker === undefined ? [] : rows(dispatcher.broker)),
+    all: (dispatcher) => (dispatcher.broker === undefined ? [] : rows(dispatcher.broker, dispatcher)),
     key: (row) => row,
     find: (_, key) => key as Row,
   };

@@ -1,9 +1,10 @@
 import type { Columns, ListColumn, Moment } from '../../core/columns.js';
 import { Condition, type TypeKind } from '../../filters/index.js';
 import { type Fields, invalid } from '../input.js';
+import { isFilter } from '../words.js';
 import { ResultSet } from './result-set.js';
 import type { RowReader } from './shared-scan.js';
-import { isFilter, type RowTexts, TextSearch } from './text-search.js';
+import { type RowTexts, TextSearch } from './text-search.js';
 
 type ReadRow<Row> = ListColumn<Row>['value'];
 

@@ -3,11 +3,6 @@ import type { Columns, ListColumn, Moment } from '../../core/columns.js';
 /** Names of numeric ID columns. A text search must match the whole number in these columns, not a substring. */
 const numbered: readonly string[] = ['code', 'from', 'to', 'id', 'session', 'line'];
 
-/** Whether search input is a filter expression rather than plain text. */
-export function isFilter(text: string): boolean {
-  return /[=<>!]=|\w\s*[<>]\s*[-\w"'.]|&&|\|\||^\s*!|\w\(/.test(text);
-}
-
 /** Caches the lower-case string fields of the current row, so that concurrent searches convert each field only once. */
 export class RowTexts<Row> {
   private readonly columns: readonly ListColumn<Row>[];

@@ -1,5 +1,7 @@
-import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { dateOf, type Moment } from '../../core/columns.js';
 import type { Provider } from '../../providers/provider.js';
+import { streamOf } from '../../streams/status/upstream-events.js';
+import { shownParams } from './shown-params.js';
 
 /** Maximum number of long-unanswered requests listed per provider. */
 const MAX_NAMED = 10;
@@ -14,9 +16,10 @@ export interface HangingRequest {
 /** Lists the requests that a provider has not answered for a long time, in order of detection. */
 export function hangingRequests({ pacer }: Provider, at: Moment): HangingRequest[] {
   const named: HangingRequest[] = [];
-  for (const { stream, askedAt } of pacer.hanging) {
+  for (const upstream of pacer.hanging) {
     if (named.length === MAX_NAMED) break;
-    named.push({ code: stream.code, params: paramsText(stream.params), since: dateOf(askedAt, at) });
+    const stream = streamOf(upstream);
+    named.push({ code: stream.code, params: shownParams(stream), since: dateOf(upstream.askedAt, at) });
   }
   return named;
 }

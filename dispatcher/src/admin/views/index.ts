@@ -8,7 +8,7 @@ import { type Caller, may } from '../caller.js';
 import type { AdminContext } from '../context.js';
 import { deadLetterQueues, waitingDeadLetters } from '../dead-letter-queues.js';
 import type { Inputs } from '../input.js';
-import { invalid } from '../input.js';
+import { instanceInput, invalid } from '../input.js';
 import { atBroker, type View } from '../operation.js';
 import { type List, type Lists, listInputs } from '../query/list.js';
 import { audit } from './audit.js';
@@ -20,7 +20,7 @@ import { overviewOf, overviewPart } from './overview.js';
 import { queues } from './queues.js';
 import { service } from './service.js';
 import { services } from './services.js';
-import { providers, sessions, sources } from './sessions.js';
+import { findSession, providers, sessions, sources } from './sessions.js';
 import { sharingOf, sharingPart } from './sharing.js';
 import { streams } from './streams.js';
 import { findStream, streamFor, streamInputs, subscribersOfStream, subscriptionsOfSession } from './subscribers.js';
@@ -97,11 +97,13 @@ export const views: Readonly<Record<string, View>> = {
     summary: 'One session and its subscriptions.',
     inputs: {
       id: { description: 'Session ID, as listed by the "sessions" view.', type: 'integer', minimum: 1, required: true },
+      ...instanceInput,
       ...listInputs,
     },
     columns: subscriptionsOfSession.columns,
     async show(dispatcher, fields, lists, live) {
-      const peer = dispatcher.peers.get(fields.id as number) ?? invalid(`session ${String(fields.id)} does not exist`);
+      const peer =
+        findSession(dispatcher, fields.id, fields.instance) ?? invalid(`session ${String(fields.id)} does not exist`);
       const page = await lists.page('session', subscriptionsOfSession, fields, live);
       return `{"session":${lists.row(sessions, peer)},${page}}`;
     },

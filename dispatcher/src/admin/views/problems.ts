@@ -85,6 +85,8 @@ export interface Trouble {
   readonly lastCode?: number;
   readonly line?: number;
   readonly session?: number;
+  /** The `instance` of that session. */
+  readonly instance?: number;
   readonly group?: string;
   /** Affected node, in a cluster. */
   readonly node?: string;
@@ -299,5 +301,6 @@ function slowSession(peer: Peer, waitingBytes: number, at: Moment): Trouble {
       : 'The client was too slow, or it reconnected and the responses that it had missed were not kept.',
     command: `trunkline session ${id}`,
     session: id,
+    instance: peer.core.instances.of(peer),
   };
 }

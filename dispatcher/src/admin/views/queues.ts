@@ -1,4 +1,5 @@
 import { array, counter, flag, integer, type ListColumn, text } from '../../core/columns.js';
+import type { Instances } from '../../core/instances.js';
 import { deadLetterCodeOf, originCodeOf } from '../../options/dead-letter-codes.js';
 import { idleReason } from '../../queues/groups/idle-reason.js';
 import type { Group, Member, QueueEntry } from '../../queues/index.js';
@@ -8,6 +9,7 @@ import type { List } from '../query/list.js';
 /** A queue, plus the values of its row that must be loaded from the store. */
 interface LoadedQueue {
   readonly entry: QueueEntry;
+  readonly instances: Instances;
   readonly memory: { readonly maxMessage: number };
   /** The queue's automatic dead letter queue, if it exists. */
   readonly automatic: QueueEntry | undefined;
@@ -32,6 +34,9 @@ export const queues = {
     ),
     amqpName: text('Name of the queue for AMQP clients.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
     id: integer('ID of the queue in the store.', ({ entry }) => entry.queue.id),
+    instance: integer('Changes when the queue is declared anew or loaded by another process.', ({ entry, instances }) =>
+      instances.of(entry.queue),
+    ),
     declaredBy: text(
       '"configuration", "admin" or "amqp" if the queue was declared at run time, or "dispatcher" for an automatic dead letter queue.',
       ({ entry }) => entry.declaration.by,
@@ -58,8 +63,9 @@ export const queues = {
     acknowledged: counter('Messages acknowledged since startup.', ({ entry }) => entry.queue.counters.acknowledged),
     rejected: counter('Publishes rejected since startup.', ({ entry }) => entry.queue.counters.rejected),
     dropped: counter('Messages dropped since startup.', ({ entry }) => entry.queue.counters.dropped),
-    groups: array('Consumer groups, each with its position, backlog and unacknowledged messages.', ({ entry }) =>
-      [...entry.queue.groups.values()].map(groupView),
+    groups: array(
+      'Consumer groups, each with its position, backlog and unacknowledged messages.',
+      ({ entry, instances }) => [...entry.queue.groups.values()].map((group) => groupView(group, instances)),
     ),
     privateConsumers: integer('Number of consumers without a group.', ({ entry }) => entry.queue.privateGroups.size),
     maxMessageBytes: integer(
@@ -83,15 +89,17 @@ export const queues = {
 } satisfies List<LoadedQueue>;
 
 function loaded({ core, queues }: AdminContext, entry: QueueEntry): LoadedQueue {
-  return { entry, memory: core.memory, automatic: queues.automaticOf(entry.declaration.code), oldest: undefined };
+  const { memory, instances } = core;
+  return { entry, memory, instances, automatic: queues.automaticOf(entry.declaration.code), oldest: undefined };
 }
 
-function groupView(group: Group) {
+function groupView(group: Group, instances: Instances) {
   const { name, position, waitingCount, inFlightCount, members, paused, filter } = group;
   const { redelivered, deadLettered, expired, prefetchedCount: prefetched } = group;
   const blockedKey = group.keyOrder?.longestBlocked;
   return {
     name,
+    instance: instances.of(group),
     position,
     waiting: waitingCount,
     outstanding: inFlightCount,

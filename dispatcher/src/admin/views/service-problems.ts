@@ -1,4 +1,4 @@
-import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { dateOf, type Moment } from '../../core/columns.js';
 import { ERROR_SHARE_ADVICE, type Errors, isFaulty } from '../../streams/outcomes/error-share.js';
 import type { Faults } from '../../streams/outcomes/outcomes.js';
 import { OVERLOAD_REMEDIES, overloadedProvider } from '../../streams/outcomes/overload.js';
@@ -9,6 +9,7 @@ import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { counted, exactText, shortName } from '../words.js';
 import type { Trouble } from './problems.js';
+import { shownParams } from './shown-params.js';
 import type { CodeRange } from './stream-problems.js';
 
 /** Time after which a load is a warning, unless its `loadWait` is longer, in ms. Until then, it may merely be slow. */
@@ -109,7 +110,7 @@ export async function findServiceProblems(
     if (condition === undefined) return undefined;
     add({
       ...findingOf(stream.service, condition),
-      ...(!stream.isNumberedElsewhere && { tables: 1, params: shortName(paramsText(stream.params)) }),
+      ...(!stream.isNumberedElsewhere && { tables: 1, params: shortName(shownParams(stream)) }),
       ...(condition !== 'partial' && {
         since: dateOf(stream.completeness!.since, at),
         isValue: !stream.isTable,

@@ -1,4 +1,12 @@
-import { type ColumnMetric, type Columns, counter, integer, type ListColumn, text } from '../../core/columns.js';
+import {
+  type ColumnMetric,
+  type Columns,
+  counter,
+  dateOf,
+  integer,
+  type ListColumn,
+  text,
+} from '../../core/columns.js';
 import type { QueueEntry } from '../../queues/index.js';
 import type { ServiceDefinition } from '../../routing/service.js';
 import { errorPercentOf, latencyOf, type RequestCounts } from '../../streams/outcomes/last-minute.js';
@@ -121,10 +129,11 @@ export const services = {
       'Commands that started and have no known outcome.',
       (entry) => totalsOf(entry).commands.unknown,
     ),
-    lastError: text(
-      'Error code of the last failed request, at one of the nodes.',
-      (entry) => totalsOf(entry).outcomes.lastError,
-    ),
+    lastError: text('Error code of the last failed request.', (entry) => totalsOf(entry).outcomes.lastError),
+    lastErrorAt: integer('Time of that error, as Unix time in milliseconds, or 0.', (entry, at) => {
+      const { lastErrorAt } = totalsOf(entry).outcomes;
+      return lastErrorAt === undefined ? 0 : dateOf(lastErrorAt, at);
+    }),
     recentRequests: recent('Answered, failed and unanswered requests of the last minute.', (counts) => counts.requests),
     recentErrors: recent('Failed and unanswered requests of the last minute.', (counts) => counts.errors),
     errorPercent: recent('"recentErrors" as a percentage of "recentRequests", rounded up.', errorPercentOf),
@@ -193,7 +202,9 @@ type SummedRow = Record<string, string | number>;
 export function summedServices(rows: readonly string[]): List<SummedRow> {
   const own: Columns<Entry> = services.columns;
   const names = Object.keys(own);
-  const added = names.filter((name) => own[name]!.type === 'integer' && !['code', 'from', 'to'].includes(name));
+  const added = names.filter(
+    (name) => own[name]!.type === 'integer' && !['code', 'from', 'to', 'lastErrorAt'].includes(name),
+  );
   const blank = Object.fromEntries(names.map((name) => [name, own[name]!.type === 'integer' ? 0 : '']));
   const sums = new Map<string, SummedRow>();
   for (const item of rows) {
@@ -209,7 +220,8 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
       for (const name of [...added, 'waitedMs']) sum[name] = Number(sum[name]) + Number(row[name]);
       sum.errorPercent = errorPercentOf({ errors: Number(sum.recentErrors), requests: Number(sum.recentRequests) });
       sum.latencyMs = latencyOf({ waitedMs: Number(sum.waitedMs), responses: Number(sum.recentResponses) });
-      sum.lastError ||= row.lastError!;
+      if (sum.lastError === '' || Number(row.lastErrorAt) > Number(sum.lastErrorAt))
+        Object.assign(sum, { lastError: row.lastError, lastErrorAt: row.lastErrorAt });
     }
   }
   const columns = names.map((name) => [name, { ...own[name]!, value: (row: SummedRow) => row[name] }] as const);

@@ -18,6 +18,9 @@ const faults: ListColumn<Peer> = {
 export const sessions = {
   columns: {
     id: integer('Session ID, as accepted by the "kick" action.', ({ id }) => id),
+    instance: integer('Identifies the session across restarts, which reuse IDs.', (peer) =>
+      peer.core.instances.of(peer),
+    ),
     name: text('Name that the client reported.', ({ name }) => name),
     user: text(
       "Name of the client's token or key. Empty if the client is anonymous.",
@@ -56,6 +59,12 @@ export const sessions = {
   find: ({ peers }, key) => peers.get(key as number),
 } satisfies List<Peer>;
 
+/** Returns the session with this ID, unless `instance` is that of another one. */
+export function findSession({ peers, core }: AdminContext, id: unknown, instance: unknown): Peer | undefined {
+  const peer = peers.get(id as number);
+  return peer !== undefined && core.instances.allows(peer, instance) ? peer : undefined;
+}
+
 export function* allProviders({ peers, statics }: AdminContext): Generator<Provider> {
   yield* statics.all();
   for (const { provider } of peers.values()) {
@@ -90,7 +99,12 @@ export const providers = {
     hangingRequests: array('The first hanging requests, each with its code, params and start time.', hangingRequests),
     sources: array(
       'Built-in sources that the provider runs, each with its requests, budget, connections and last error.',
-      ({ sources }, at) => sources.map((row) => ({ ...row, pausedUntil: sourceColumns.pausedUntil.value(row, at) })),
+      ({ sources }, at) =>
+        sources.map((row) => ({
+          ...row,
+          pausedUntil: sourceColumns.pausedUntil.value(row, at),
+          lastErrorAt: sourceColumns.lastErrorAt.value(row, at),
+        })),
     ),
   },
   *all(dispatcher) {

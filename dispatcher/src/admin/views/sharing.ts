@@ -2,7 +2,9 @@ import { readJson, writeJson } from '@trunkline/proto/internal';
 import { paramsText } from '../../core/columns.js';
 import type { Core } from '../../core/core.js';
 import { isObject } from '../../options/json.js';
+import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
+import { isCommand } from './shown-params.js';
 
 /** Maximum number of streams analyzed per service. */
 const MAX_EXAMINED = 100_000;
@@ -57,7 +59,7 @@ class ParamsMember {
 export async function sharingOf(
   dispatcher: AdminContext,
   code: number,
-  streams: Iterator<Examined> = dispatcher.registry.streamsOf(code),
+  streams: Iterator<Examined> = shareableStreams(dispatcher, code),
 ): Promise<object> {
   const { core, registry } = dispatcher;
   const sums: number[] = [];
@@ -126,11 +128,16 @@ export async function sharingOf(
   };
 }
 
-export async function sharingPart({ core, registry }: AdminContext, code: number): Promise<SharingPart> {
+/** Commands never share a stream, and even the field names of their params can be a user's data. */
+function* shareableStreams({ registry }: AdminContext, code: number): Generator<Stream> {
+  for (const stream of registry.streamsOf(code)) if (!isCommand(stream)) yield stream;
+}
+
+export async function sharingPart(dispatcher: AdminContext, code: number): Promise<SharingPart> {
   const streams: Examined[] = [];
   let length = 0;
   let owned = 0;
-  await core.background.each(registry.streamsOf(code), ({ params, subscribers, service }) => {
+  await dispatcher.core.background.each(shareableStreams(dispatcher, code), ({ params, subscribers, service }) => {
     if (service.placement?.isHere(code, params) !== false) owned++;
     length += params.length;
     if (length <= MAX_PART) streams.push({ params, subscribers });

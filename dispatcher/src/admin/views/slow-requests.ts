@@ -1,5 +1,7 @@
-import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { dateOf, type Moment } from '../../core/columns.js';
 import type { Peer } from '../../peers/peer.js';
+import { StreamMember } from '../../streams/delivery/member.js';
+import { shownParams } from './shown-params.js';
 
 /** Maximum number of slow requests listed per session. */
 const MAX_NAMED = 10;
@@ -18,9 +20,11 @@ export interface SlowRequest {
 /** Lists the requests of a session that have slow handlers, ordered by unprocessed bytes, largest first. */
 export function slowRequests({ slow, consumers }: Peer, at: Moment): SlowRequest[] {
   const all: SlowRequest[] = [];
-  for (const [{ code, params }, { port, outbox, since }] of slow?.entries() ?? []) {
+  for (const [subscriber, { port, outbox, since }] of slow?.entries() ?? []) {
     const { held: heldBytes } = port;
-    all.push({ code, params: paramsText(params), heldBytes, waitingBytes: outbox.bytes, since: dateOf(since, at) });
+    const { code } = subscriber;
+    const named = subscriber instanceof StreamMember && { params: shownParams(subscriber.lane.stream) };
+    all.push({ code, ...named, heldBytes, waitingBytes: outbox.bytes, since: dateOf(since, at) });
   }
   for (const { code, flow } of consumers.values()) {
     if (flow.since === undefined) continue;

@@ -1,4 +1,4 @@
-import { dateOf, type Moment, paramsText } from '../../core/columns.js';
+import { dateOf, type Moment } from '../../core/columns.js';
 import { hasOnlyCalls } from '../../streams/answers/call-rules.js';
 import { OVERLOAD_REMEDIES } from '../../streams/outcomes/overload.js';
 import { UNANSWERED_AFTER } from '../../streams/outcomes/request-progress.js';
@@ -10,6 +10,7 @@ import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { counted, listText, shortName } from '../words.js';
 import type { Trouble } from './problems.js';
+import { shownParams } from './shown-params.js';
 
 /** Time after a completed call for which its service counts as answering, in milliseconds. */
 const ANSWERING_FOR = 300_000;
@@ -192,9 +193,9 @@ class StreamGroup {
       services.push({ name: shortName(definition.name), from: definition.from, to: definition.to });
     }
     for (const [kind, stream] of this.first) {
-      const { code, line, isSourceStale, params, since } = stream;
+      const { code, line, isSourceStale, since } = stream;
       const reason = stream.reason || (overdueOf(stream) ?? '');
-      const shown = params === '' ? '' : shortName(paramsText(params));
+      const shown = stream.params === '' ? '' : shortName(shownParams(stream));
       const source = runners?.hasSource(code) ? (runners.pauses.remaining(code) > 0 ? 'paused' : 'running') : undefined;
       first[kind] = { code, line, reason, isSourceStale, params: shown, since: dateOf(since, at), source };
     }

@@ -1,15 +1,19 @@
-import { array, counter, dateOf, integer, paramsText, text } from '../../core/columns.js';
+import { array, counter, dateOf, integer, text } from '../../core/columns.js';
 import { slotOf } from '../../core/lines.js';
 import { overdueOf } from '../../streams/status/notices.js';
 import { Stream } from '../../streams/stream.js';
 import type { List } from '../query/list.js';
+import { shownParams } from './shown-params.js';
 
 /** All streams, one per distinct combination of service code and params. */
 export const streams = {
   columns: {
     code: integer('Service code.', ({ code }) => code),
     service: text('Display name of the service.', ({ service }) => service.definition.name),
-    params: text('Params of the request as text, or as hex with the prefix 0x.', ({ params }) => paramsText(params)),
+    params: text(
+      'Params of the request as text, or as hex with the prefix 0x. For a command, only its user.',
+      shownParams,
+    ),
     line: integer('Line ID of the stream, as accepted by the "stream" view.', ({ line }) => line),
     status: text('"pending" (no response yet), "live" or "stale".', ({ status }) => status),
     since: integer('Time of the last status change, as Unix time in milliseconds.', ({ since }, at) =>

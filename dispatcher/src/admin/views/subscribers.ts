@@ -1,17 +1,18 @@
 import { encodeParams } from '@trunkline/proto';
-import { counter, flag, integer, paramsText, text } from '../../core/columns.js';
+import { counter, flag, integer, text } from '../../core/columns.js';
 import { StreamMember } from '../../streams/delivery/member.js';
 import type { Stream } from '../../streams/stream.js';
 import type { AdminContext } from '../context.js';
 import { type Fields, type Inputs, invalid } from '../input.js';
 import type { List } from '../query/list.js';
+import { shownParams } from './shown-params.js';
 import { OWNER, ownerOf, streams } from './streams.js';
 
 export const subscriberColumns = {
   session: integer('Session ID.', ({ peer }) => peer.id),
   name: text('Session name.', ({ peer }) => peer.name),
   code: integer('Service code.', ({ code }) => code),
-  params: text('Params of the request.', ({ lane }) => paramsText(lane.stream.params)),
+  params: text('Params of the request. For a command, only its user.', ({ lane }) => shownParams(lane.stream)),
   stream: integer('Line ID of the stream.', ({ lane }) => lane.stream.line),
   status: text('Status of the stream.', ({ lane }) => lane.stream.status),
   lane: integer(

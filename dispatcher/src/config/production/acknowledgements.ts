@@ -9,7 +9,6 @@ export type SubjectKind = 'role' | 'service' | 'listener';
 /** What an acknowledgement of each finding can name. A finding without subjects concerns the whole file. */
 export const findingSubjects = {
   'no-authentication': [],
-  'no-audit-file': [],
   'literal-secret': [],
   unencrypted: ['listener'],
   'privileged-role': ['role'],
@@ -28,6 +27,7 @@ export const settledFindings = [
   'claimable-role',
   'dropped-jobs',
   'large-params',
+  'no-audit-file',
   'no-token-expiry',
   'unlimited-role',
 ] as const;

@@ -52,7 +52,7 @@ function isPublic(text: string): boolean {
 
 export function* connectionFindings(file: ValidFile): Generator<Finding> {
   const { configuration } = file;
-  const { curve, access, auditFile } = configuration;
+  const { curve } = configuration;
   const listeners = listenersOf(configuration);
   const hasAllowlist = curve?.allowedKeys !== undefined && listeners.every(({ usesCurve }) => usesCurve);
   if (isOpen(configuration) && !hasAllowlist)
@@ -65,10 +65,6 @@ export function* connectionFindings(file: ValidFile): Generator<Finding> {
     if (isEncrypted || !isPublic(address)) continue;
     const message = `tokens and data reach this port from other machines without encryption: ${remedy}`;
     yield { name: 'unencrypted', at, listener, message };
-  }
-  if (auditFile === undefined) {
-    const message = `a restart erases the record of operators' actions: set "access.audit.file"`;
-    yield { name: 'no-audit-file', at: access === undefined ? [] : ['access'], message };
   }
   for (const [at, text] of secretsOf(file)) {
     if (file.literalAt(text, at) !== text) continue;

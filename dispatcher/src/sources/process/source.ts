@@ -152,6 +152,7 @@ export class SourceStatistics {
   unmatched = 0;
   successes = 0;
   private lastError = '';
+  private lastErrorAt: number | undefined = undefined;
   private readonly warnings: Throttle;
   private readonly overloads: Throttle;
   private owesRecovery = false;
@@ -174,6 +175,7 @@ export class SourceStatistics {
     const { log } = this.context;
     this.errors++;
     this.lastError = problem;
+    this.lastErrorAt = this.context.clock.now();
     if (this.warnings.allows()) {
       this.owesRecovery = true;
       log.warn({ source: this.name, problem, errors: this.errors }, 'source failed');
@@ -230,7 +232,10 @@ export class SourceStatistics {
   figures(kind: string, gauges: Partial<payload.SourceFigures>): payload.SourceFigures {
     const { name, requests, notModified, errors, messages, unmatched, lastError } = this;
     const none = { streams: 0, stale: 0, budgetLeft: 0, budgetUsed: 0, intervalMs: 0, connections: 0 };
-    return { name, kind, requests, notModified, errors, messages, unmatched, lastError, ...none, ...gauges };
+    const age = this.lastErrorAt !== undefined && {
+      lastErrorAgeMs: Math.round(this.context.clock.now() - this.lastErrorAt),
+    };
+    return { name, kind, requests, notModified, errors, messages, unmatched, lastError, ...age, ...none, ...gauges };
   }
 }
 

@@ -14,6 +14,8 @@ import { sendResult } from './replay.js';
 /** One request for a command, with its resends. The ID consists of the service code, the user and the key. */
 export interface Attempt extends OutcomeKey {
   readonly key: string;
+  /** The name of the caller, for admin views. */
+  readonly user: string;
   /** The params as sent, because a reload may change their defaults. */
   readonly params: string;
   /** Undefined for an HTTP request, and for a resend whose first session is unknown. */

@@ -74,6 +74,7 @@ export class Commands {
       id: `${code}${scope}${key}`,
       hash: hashOfKey(key),
       key,
+      user: peer.principal.name,
       params,
       receipt,
       request,

@@ -33,6 +33,7 @@ export class Outcomes {
   cancelled = 0;
   readonly failedByCode: Partial<Record<ErrorCode, number>> = {};
   lastError = '';
+  lastErrorAt: number | undefined = undefined;
   /** Number of first responses in each bucket of `LATENCY_BOUNDS`, and the sum of their times. */
   readonly latencies = LATENCY_BOUNDS.map(() => 0);
   waitedMs = 0;
@@ -65,6 +66,7 @@ export class Outcomes {
     this.failed++;
     this.failedByCode[code] = (this.failedByCode[code] ?? 0) + 1;
     this.lastError = code;
+    this.lastErrorAt = now;
     if (code === 'REFUSED') this.streak = undefined;
     this.addError(now, code === 'HANDLER_FAILED' ? 'thrown' : isOverdue ? 'overdue' : undefined);
   }

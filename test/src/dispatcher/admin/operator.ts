@@ -17,7 +17,10 @@ export interface Answer {
 const caller: Caller = { via: 'session', name: 'operator' };
 
 /** Sends a request directly to the admin API and parses the response. */
-export async function ask<T = Answer>({ dispatcher }: MemoryDispatcher, params: object): Promise<T> {
+export async function ask<T = Answer>(
+  { dispatcher }: Pick<MemoryDispatcher, 'dispatcher'>,
+  params: object,
+): Promise<T> {
   return JSON.parse(await dispatcher.admin.ask(caller, params)) as T;
 }
 

@@ -53,7 +53,6 @@ const ready = (): File => ({
       operator: { admin: ['view', 'queues'] },
     },
     jwt: { secret: `\${file:secret}`, roles: ['customer'] },
-    audit: { file: 'audit.log' },
   },
 });
 
@@ -75,10 +74,9 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
   [
     'no access section',
     (file) => Reflect.deleteProperty(file, 'access') && delete file.services[0].perUser,
-    ['no-authentication', 'no-audit-file'],
+    ['no-authentication'],
     '"access"',
   ],
-  ['no audit file', (file) => delete file.access.audit, ['no-audit-file'], 'access.audit.file'],
   ['a secret in the file', (file) => (file.access.jwt.secret = 's'.repeat(32)), ['literal-secret'], 'placeholder'],
   ['a public TCP port', (file) => (file.listen = ['tcp://0.0.0.0:7400']), ['unencrypted'], '"curve"'],
   ['a public WebSocket port', (file) => file.listen.push('ws://[::]:7401'), ['unencrypted'], 'wss://'],
@@ -199,7 +197,7 @@ test('an acknowledgement names exactly one subject', () => {
     { finding: 'any-user' },
     { finding: 'any-user', role: 'a', service: 'b' },
     { finding: 'unencrypted', role: 'a' },
-    { finding: 'no-audit-file', role: 'a' },
+    { finding: 'literal-secret', role: 'a' },
   ])
     expectLines(linesOf({ ...minimal, acknowledge: [each] }), [/an acknowledgement of .* names/]);
 });
