@@ -171,7 +171,9 @@ export const sessionColumns: readonly GridColumn<SessionRow>[] = [
   {
     title: 'name',
     member: 'name',
-    value: ({ id, name, node }) => <a href={addressOf('session', { id, node })}>{name || '(no name)'}</a>,
+    value: ({ id, instance, name, node }) => (
+      <a href={addressOf('session', { id, instance, node })}>{name || '(no name)'}</a>
+    ),
   },
   place('node', 'node'),
   text('user', 'user', { from: 1100, value: ({ user, role }) => [user, role].filter(Boolean).join(', ') }),
@@ -324,7 +326,9 @@ export const connectionColumns: readonly GridColumn<ConnectionRow>[] = [
   {
     title: 'address',
     member: 'name',
-    value: ({ id, name }) => <a href={addressOf('connection', { id })}>{name.replace(/ -> .*/, '')}</a>,
+    value: ({ id, instance, name }) => (
+      <a href={addressOf('connection', { id, instance })}>{name.replace(/ -> .*/, '')}</a>
+    ),
   },
   text('client', 'client', { from: 640 }),
   text('user', 'user', { from: 900 }),
@@ -363,25 +367,43 @@ export const channelColumns: readonly GridColumn<ChannelRow>[] = [
   count('unacknowledged', 'unacknowledged', { width: '10rem' }),
 ];
 
+const auditedUser = ({ name, role }: AuditRow) =>
+  [name, role].filter(Boolean).join(', ') || <span class="quiet">anonymous</span>;
+
+/** The table width from which the essential columns of the audit log fit side by side, in pixels. */
+const WIDE_AUDIT = 800;
+
 export const auditColumns: readonly GridColumn<AuditRow>[] = [
-  text('time', 'time', { width: '9rem', value: ({ time }) => moment(time) }),
-  text('user', 'name', {
-    from: 480,
-    value: ({ name, role }) => [name, role].filter(Boolean).join(', ') || <span class="quiet">anonymous</span>,
+  text('entry', 'time', {
+    below: WIDE_AUDIT,
+    value: (row) => (
+      <span class="lines">
+        <span>
+          {moment(row.time)} {auditedUser(row)}
+        </span>
+        <span>
+          {row.result !== 'ok' && <b class="warning">{row.result} </b>}
+          <b>{row.action}</b> {row.target}
+        </span>
+      </span>
+    ),
   }),
+  text('time', 'time', { width: '9rem', from: WIDE_AUDIT, value: ({ time }) => moment(time) }),
+  text('user', 'name', { from: WIDE_AUDIT, value: auditedUser }),
   text('session', 'session', {
     width: '5rem',
-    from: 800,
+    from: 1000,
     value: ({ session }) => (session === 0 ? '' : String(session)),
   }),
-  text('address', 'address', { from: 700, value: ({ address }) => <Remote link={address} /> }),
-  place('node', 'node'),
-  text('action', 'action'),
-  text('target', 'target', { from: 420 }),
+  text('address', 'address', { from: 950, value: ({ address }) => <Remote link={address} /> }),
+  place('node', 'node', 900),
+  text('action', 'action', { from: WIDE_AUDIT }),
+  text('target', 'target', { from: WIDE_AUDIT }),
   text('result', 'result', {
+    from: WIDE_AUDIT,
     value: ({ result }) => <Badge tone={result === 'ok' ? 'ok' : 'warning'}>{result}</Badge>,
   }),
-  count('count', 'count', { from: 640 }),
+  count('count', 'count', { from: 850 }),
 ];
 
 export const eventColumns: readonly GridColumn<EventRow>[] = [

@@ -1,6 +1,7 @@
 import type { Client } from '@trunkline/subscriber';
 import { connect } from '@trunkline/subscriber';
 import { useEffect, useState } from 'preact/hooks';
+import { replaceAddress } from './route.js';
 
 /*
  * The console's connection to the dispatcher. The console is an ordinary subscriber of the admin API (service code 0),
@@ -20,7 +21,13 @@ export const root = new URL('..', import.meta.url);
 /** Storage key of the token. The key includes the path, because one site can serve several dispatchers. */
 const TOKEN = `trunkline-token${root.pathname.slice(0, -1)}`;
 
+/** How often a disconnected console looks for the dispatcher, and how long it waits for an answer, in milliseconds. */
+const PROBE_EVERY_MS = 500;
+const PROBE_TIMEOUT_MS = 3000;
+
 let client: Client | undefined;
+let login = new AbortController();
+let logins = 0;
 let link: LinkState = { kind: 'connecting', reason: '' };
 const watchers = new Set<() => void>();
 
@@ -29,69 +36,113 @@ function setLink(state: LinkState): void {
   for (const watcher of watchers) watcher();
 }
 
-/**
- * Moves a token from the URL fragment to session storage. Browsers do not send the fragment, so no server or log sees
- * the token.
- */
-function takeToken(): void {
-  const token = /^#token=([^&]+)/.exec(location.hash)?.[1];
-  if (token === undefined) return;
-  sessionStorage.setItem(TOKEN, decodeURIComponent(token));
-  history.replaceState(undefined, '', location.pathname);
+/** Logs in with the token of a `#token=` link. Browsers do not send the fragment, so no server or log sees the token. */
+function followTokenLink(): boolean {
+  if (!location.hash.startsWith('#token=')) return false;
+  // Unlike in a form, a plus sign stands for itself. `decodeURIComponent` would throw for a link that is cut off.
+  const token = new URLSearchParams(location.hash.slice(1).replaceAll('+', '%2B')).get('token')!;
+  replaceAddress(location.pathname);
+  void logIn(token);
+  return true;
 }
 
-/** Without an answer, the attempt to connect decides. */
-async function needsToken(): Promise<boolean> {
+export function start(): void {
+  addEventListener('hashchange', followTokenLink);
+  if (!followTokenLink()) void logIn();
+}
+
+/** Resolves with undefined if the dispatcher does not answer. */
+async function readLoginTerms(): Promise<{ needsToken?: boolean } | undefined> {
   try {
-    const response = await fetch(new URL('console/login.json', root), { cache: 'no-store' });
-    return ((await response.json()) as { needsToken?: boolean }).needsToken === true;
+    const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
+    return await (await fetch(new URL('console/login.json', root), { cache: 'no-store', signal })).json();
   } catch {
-    return false;
+    return undefined;
   }
 }
 
+/**
+ * Ends the SDK's reconnect backoff, which grows to several seconds, as soon as the dispatcher answers over HTTP. The SDK
+ * retries at once when the browser comes online.
+ */
+async function awaitReturn(outage: LinkState): Promise<void> {
+  while (link === outage) {
+    await new Promise((resolve) => setTimeout(resolve, PROBE_EVERY_MS));
+    if (link !== outage || document.hidden || (await readLoginTerms()) === undefined) continue;
+    if (link === outage) dispatchEvent(new Event('online'));
+  }
+}
+
+/** Ends the current login, or the attempt at one. Returns the signal of the next. */
+function leave(): AbortSignal {
+  login.abort();
+  login = new AbortController();
+  void client?.close();
+  client = undefined;
+  logins++;
+  return login.signal;
+}
+
 export async function logIn(token?: string): Promise<void> {
-  takeToken();
+  const left = leave();
   if (token !== undefined) sessionStorage.setItem(TOKEN, token);
   setLink({ kind: 'connecting', reason: '' });
   const shown = sessionStorage.getItem(TOKEN) ?? '';
-  if (shown === '' && (await needsToken())) {
+  // Without an answer, the attempt to connect decides.
+  const needsToken = shown === '' && (await readLoginTerms())?.needsToken === true;
+  if (left.aborted) return;
+  if (needsToken) {
     setLink({ kind: 'login', reason: '' });
     return;
   }
   try {
-    client = await connect(`${root.href.replace(/^http/, 'ws')}trunkline`, {
+    const connected = await connect(`${root.href.replace(/^http/, 'ws')}trunkline`, {
       name: 'console',
       onWaiting: ({ message }) => {
-        if (link.kind !== 'connected') setLink(link.kind === 'away' ? link : { kind: 'connecting', reason: message });
+        if (!left.aborted && link.kind === 'connecting') setLink({ kind: 'connecting', reason: message });
       },
       ...(shown === '' ? {} : { token: shown }),
     });
+    if (left.aborted) void connected.close();
+    else use(connected);
   } catch (error) {
-    refused(error as Error & { code?: string });
-    return;
+    if (!left.aborted) refused(error as Error);
   }
-  client.on('error', (error) => refused(error));
-  client.on('state', (state, reason) => {
+}
+
+function use(connected: Client): void {
+  client = connected;
+  connected.on('error', (error) => {
+    if (client === connected) refused(error);
+  });
+  connected.on('state', (state, reason) => {
+    if (client !== connected) return;
     if (state === 'connected') setLink({ kind: 'connected' });
-    else if (link.kind === 'connected') setLink({ kind: 'away', since: Date.now(), reason: reason?.message ?? '' });
+    else if (link.kind === 'connected') {
+      setLink({ kind: 'away', since: Date.now(), reason: reason?.message ?? '' });
+      void awaitReturn(link);
+    }
   });
   setLink({ kind: 'connected' });
 }
 
 function refused({ message, code }: Error & { readonly code?: string }): void {
-  const asks = /UNAUTHENTICATED/.test(`${code} ${message}`);
-  const wrong = sessionStorage.getItem(TOKEN) === null ? '' : 'The token is invalid or has expired.';
-  sessionStorage.removeItem(TOKEN);
-  setLink(asks ? { kind: 'login', reason: wrong } : { kind: 'refused', reason: message });
+  if (/UNAUTHENTICATED/.test(`${code} ${message}`)) logOut(hasToken() ? 'The token is invalid or has expired.' : '');
+  else {
+    sessionStorage.removeItem(TOKEN);
+    setLink({ kind: 'refused', reason: message });
+  }
 }
 
-/** Closes the session and shows the login form. */
-export function askForToken(reason = ''): void {
+/** Forgets the token, closes the session and shows the login form. */
+export function logOut(reason = ''): void {
   sessionStorage.removeItem(TOKEN);
+  leave();
   setLink({ kind: 'login', reason });
-  void client?.close();
 }
+
+/** Changes with every login and logout. Nothing that was read before may be shown afterwards. */
+export const loginCount = (): number => logins;
 
 export const hasToken = (): boolean => (sessionStorage.getItem(TOKEN) ?? '') !== '';
 

@@ -17,6 +17,7 @@ const minute = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-di
 /** Formats a tick of a time axis. Seconds are shown only if the ticks are less than a minute apart. */
 export const tick = (date: number, apartMs: number): string => (apartMs < 60_000 ? clock : minute).format(date);
 
+/** Formats a figure, with decimals if it is small. */
 const number = (value: number) => (value < 10 ? String(Number(value.toFixed(2))) : compactText(value));
 
 /** Formats a value with its unit. */

@@ -18,6 +18,8 @@ export interface GridColumn<R extends Row> {
   readonly numeric?: boolean;
   /** Minimum table width, in pixels, at which the column is shown. Columns without a minimum are always shown. */
   readonly from?: number;
+  /** Table width, in pixels, below which the column is shown, in place of several others. */
+  readonly below?: number;
   readonly hint?: string;
   /** Whether the column is shown only in a cluster. */
   readonly inCluster?: true;
@@ -78,7 +80,7 @@ export function Grid<R extends Row>(props: GridProps<R>) {
   const { answer, error, asked } = useView<GridAnswer<R>>({ ...question, sort, after: block, limit });
   const shownBlock = asked === '' ? 0 : (JSON.parse(asked) as { after: number }).after;
   const [held, setHeld] = useState(false);
-  const items = useSteadyRows(answer?.items ?? [], rowKey, held, asked);
+  const { items, departed } = useSteadyRows(answer?.items ?? [], rowKey, held, asked);
   useEffect(() => {
     if (answer !== undefined) onAnswer?.(answer);
   }, [answer, onAnswer]);
@@ -129,7 +131,13 @@ export function Grid<R extends Row>(props: GridProps<R>) {
           <tbody style={unseen}>
             {rows.map((row, index) => (
               // Rows are keyed by position, because updating cell text costs half as much as moving rows.
-              <GridRow key={above + index} row={row} columns={columns} index={above + index + 2} />
+              <GridRow
+                key={above + index}
+                row={row}
+                columns={columns}
+                index={above + index + 2}
+                hasLeft={departed.has(row)}
+              />
             ))}
           </tbody>
         </table>
@@ -153,7 +161,7 @@ function widthOf<R extends Row>({ width, title }: GridColumn<R>): number | undef
 /** Returns the columns that fit into a width in pixels. Those with the highest `from` are the first to be omitted. */
 function fitting<R extends Row>(all: readonly GridColumn<R>[], available: number): GridColumn<R>[] {
   const rem = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
-  const columns = all.filter(({ from = 0 }) => from <= available);
+  const columns = all.filter(({ from = 0, below = Infinity }) => from <= available && available < below);
   const needed = () => columns.reduce((sum, column) => sum + (widthOf(column) ?? MIN_FLEXIBLE), 0);
   while (needed() * rem > available) {
     const highest = Math.max(...columns.map(({ from = 0 }) => from));
@@ -228,6 +236,8 @@ interface GridRowProps<R extends Row> {
   readonly row: R;
   readonly columns: readonly GridColumn<R>[];
   readonly index: number;
+  /** Whether the row is shown only to keep the others in place. */
+  readonly hasLeft: boolean;
 }
 
 /**
@@ -235,14 +245,18 @@ interface GridRowProps<R extends Row> {
  * `useSteadyRows`).
  */
 class GridRow<R extends Row> extends Component<GridRowProps<R>> {
-  override shouldComponentUpdate({ row, columns, index }: GridRowProps<R>): boolean {
+  override shouldComponentUpdate({ row, columns, index, hasLeft }: GridRowProps<R>): boolean {
     const { props } = this;
-    return row !== props.row || columns !== props.columns || index !== props.index;
+    return row !== props.row || columns !== props.columns || index !== props.index || hasLeft !== props.hasLeft;
   }
 
-  override render({ row, columns, index }: GridRowProps<R>) {
+  override render({ row, columns, index, hasLeft }: GridRowProps<R>) {
     return (
-      <tr aria-rowindex={index}>
+      <tr
+        aria-rowindex={index}
+        class={hasLeft ? 'left' : undefined}
+        title={hasLeft ? 'This row has ended, or moved out of sight.' : undefined}
+      >
         {columns.map(({ title, value, numeric }) => (
           <td key={title} class={numeric ? 'number' : ''}>
             {value(row)}

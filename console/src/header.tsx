@@ -1,10 +1,10 @@
 import type { Overview } from '@trunkline/dispatcher/internal';
 import { counted, durationText } from '@trunkline/dispatcher/internal/words';
-import { askForToken, hasToken, type LinkState } from './dispatcher.js';
+import { hasToken, type LinkState, logOut } from './dispatcher.js';
 import { moment } from './format.js';
 import { addressOf } from './route.js';
 import { Icon, type Tone } from './status.js';
-import { type Me, useView } from './view.js';
+import { type Me, useOutdated, useView } from './view.js';
 
 export const Logo = () => (
   <svg class="logo" viewBox="0 0 16 16" aria-hidden="true">
@@ -12,8 +12,9 @@ export const Logo = () => (
   </svg>
 );
 
-function stateOf(link: LinkState, overview: Overview | undefined): readonly [Tone, string] {
+function stateOf(link: LinkState, overview: Overview | undefined, isOutdated: boolean): readonly [Tone, string] {
   if (link.kind === 'away' || link.kind === 'refused') return ['critical', 'Disconnected'];
+  if (isOutdated) return ['warning', 'Not current'];
   if (overview === undefined) return ['neutral', 'Connecting'];
   const { state = 'ok', items } = overview;
   const count = items.filter(({ severity }) => severity === state).length;
@@ -21,20 +22,22 @@ function stateOf(link: LinkState, overview: Overview | undefined): readonly [Ton
   return state === 'warning' ? [state, counted(count, 'warning')] : ['ok', 'Healthy'];
 }
 
-function noticeOf(link: LinkState, error: string): string {
+function noticeOf(link: LinkState, error: string, isOutdated: boolean): string {
   if (link.kind === 'away')
     return `Disconnected from the dispatcher at ${moment(link.since)}. Reconnecting automatically.`;
   if (link.kind === 'refused' || error !== '') {
     return `The dispatcher rejected the request: ${link.kind === 'refused' ? link.reason : error}`;
   }
+  if (isOutdated) return 'The figures on this page are not current. Waiting for the dispatcher.';
   return link.kind === 'connecting' ? link.reason : '';
 }
 
 /** The header of every page: which dispatcher this is, and how it is doing. */
 export function Header({ link, me }: { readonly link: LinkState; readonly me: Me }) {
   const { answer: overview, error } = useView<Overview>({ show: 'overview' });
-  const [tone, state] = stateOf(link, overview);
-  const notice = noticeOf(link, error);
+  const isOutdated = useOutdated();
+  const [tone, state] = stateOf(link, overview, isOutdated);
+  const notice = noticeOf(link, error, isOutdated);
   const { dispatcher, node, name, role } = me;
   return (
     <header class="head">
@@ -52,9 +55,9 @@ export function Header({ link, me }: { readonly link: LinkState; readonly me: Me
         {dispatcher !== undefined && <li>up {durationText(dispatcher.uptimeMs)}</li>}
         {name !== '' && <li>user {name}</li>}
       </ul>
-      {role !== '' && name === '' && !hasToken() && (
-        <button type="button" onClick={() => askForToken()}>
-          Log in
+      {(hasToken() || (role !== '' && name === '')) && (
+        <button type="button" onClick={() => logOut()}>
+          {hasToken() ? 'Log out' : 'Log in'}
         </button>
       )}
       <a class={`badge state ${tone}`} href={addressOf('overview')}>

@@ -1,12 +1,12 @@
 import { type ComponentChildren, render } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useErrorBoundary } from 'preact/hooks';
 import { ActionDialog } from './action.js';
-import { logIn, useLink } from './dispatcher.js';
+import { type LinkState, logIn, loginCount, start, useLink } from './dispatcher.js';
 import { Header, Logo } from './header.js';
 import { escapeBidiControls } from './plain-text.js';
 import { onResize } from './resize.js';
 import { addressOf, type Route, useRoute } from './route.js';
-import { type Me, useMe } from './view.js';
+import { type Me, useMe, useOutdated } from './view.js';
 import { AmqpPage } from './views/amqp.js';
 import { ConfigurationPage } from './views/configuration.js';
 import { ConnectionPage } from './views/connection.js';
@@ -65,14 +65,26 @@ const pages: Readonly<Record<string, Page>> = {
   configuration: {
     title: 'Configuration',
     right: 'reload',
-    show: ({ route, me }) => (
-      <ConfigurationPage key={route.query.get('node')} node={route.query.get('node') ?? me.node} />
-    ),
+    show: ({ route, me }) => <ConfigurationPage node={route.query.get('node') ?? me.node} />,
   },
 };
 
 function App() {
   const link = useLink();
+  return link.kind === 'login' ? <Login reason={link.reason} /> : <Console key={loginCount()} link={link} />;
+}
+
+/** The parameters that name the object of a page. Another object gets a new page, without the state of the previous one. */
+const SUBJECT = ['code', 'from', 'to', 'id', 'line', 'params', 'node'];
+
+function Content({ page, ...props }: PageProps & { readonly page: Page | undefined }) {
+  const [error] = useErrorBoundary((thrown) => reportError(thrown));
+  if (error !== undefined) return <p class="alarm">This page cannot be shown: {String(error)}</p>;
+  return page === undefined ? <p class="empty">Page not found.</p> : page.show(props);
+}
+
+function Console({ link }: { readonly link: LinkState }) {
+  const isOutdated = useOutdated();
   const route = useRoute();
   const me = useMe();
   const page = Object.hasOwn(pages, route.view) ? pages[route.view] : undefined;
@@ -84,7 +96,7 @@ function App() {
       document.querySelector('nav [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' }),
     );
   }, [page, route.view, instance]);
-  if (link.kind === 'login') return <Login reason={link.reason} />;
+  const subject = JSON.stringify([route.view, ...SUBJECT.map((name) => route.query.get(name))]);
   return (
     <>
       <Header link={link} me={me} />
@@ -102,8 +114,8 @@ function App() {
             </a>
           ))}
       </nav>
-      <main class={link.kind === 'away' ? 'old' : ''} tabIndex={-1}>
-        {page === undefined ? <p class="empty">Page not found.</p> : page.show({ route, me })}
+      <main class={isOutdated ? 'old' : ''} tabIndex={-1}>
+        <Content key={subject} page={page} route={route} me={me} />
       </main>
       <ActionDialog />
     </>
@@ -130,6 +142,11 @@ function Login({ reason }: { readonly reason: string }) {
         <p class="alarm" role="alert">
           {reason}
         </p>
+        <p>
+          If you have not configured credentials, open the link that ends in <code>#token=…</code>, which the dispatcher
+          prints to standard output when it starts, after <code>Console:</code>. Otherwise, enter a token whose role has
+          the <code>view</code> permission.
+        </p>
         <p class="quiet">The token is stored only in this tab, until the tab is closed.</p>
       </form>
     </main>
@@ -139,6 +156,6 @@ function Login({ reason }: { readonly reason: string }) {
 const place = document.getElementById('page')!;
 place.replaceChildren();
 // Log in first, which takes a token out of the URL before the page is chosen.
-void logIn();
+start();
 escapeBidiControls();
 render(<App />, place);

@@ -30,6 +30,7 @@ export interface Page {
 
 export interface Search {
   readonly code: number;
+  readonly instance: number;
   readonly find: string;
   /** The oldest and newest sequence numbers of the queue. */
   readonly first: number;
@@ -38,12 +39,13 @@ export interface Search {
 }
 
 /** Yields the matching messages with a sequence number above `start`, up to `until`. */
-async function* read({ code, find, signal }: Search, start: number, until: number, limit: number) {
+async function* read({ code, instance, find, signal }: Search, start: number, until: number, limit: number) {
   for (let after = start; after < until;) {
     signal.throwIfAborted();
     const { items, next } = await act<{ items: Peeked[]; next?: number }>({
       do: 'peek',
       code,
+      instance,
       after,
       until,
       limit,

@@ -1,3 +1,4 @@
+import { isFilter } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 /** A button that copies text. Browsers offer the clipboard only to HTTPS and local pages. */
@@ -55,6 +56,18 @@ export function Find({ label, value, example, onFind }: FindProps) {
       spellcheck={false}
       onInput={(event) => onFind(event.currentTarget.value)}
     />
+  );
+}
+
+/** Explains an empty result of a search that has an operator. The dispatcher takes an incomplete filter for text. */
+export function FilterHint({ text }: { readonly text: string }) {
+  if (isFilter(text) || !/[=<>&|]/.test(text)) return null;
+  return (
+    <span class="alarm">
+      {' '}
+      This is not a valid filter, so it was searched as text. A filter looks like <code>field == "value"</code> or{' '}
+      <code>field &gt; 0</code>.
+    </span>
   );
 }
 

@@ -7,9 +7,10 @@ export interface Route {
 }
 
 const listeners = new Set<() => void>();
-addEventListener('hashchange', () => {
+function announce(): void {
   for (const listener of listeners) listener();
-});
+}
+addEventListener('hashchange', announce);
 
 function routeOf(hash: string): Route {
   const [view = '', query = ''] = hash.replace(/^#\/?/, '').split('?', 2);
@@ -26,8 +27,12 @@ export function addressOf(view: string, query: Readonly<Record<string, string | 
 /** Updates parameters in the URL without adding a browser history entry. */
 export function adjust(route: Route, changes: Readonly<Record<string, string>>): void {
   const query = { ...Object.fromEntries(route.query), ...changes };
-  history.replaceState(undefined, '', addressOf(route.view, query));
-  for (const listener of listeners) listener();
+  replaceAddress(addressOf(route.view, query));
+}
+
+export function replaceAddress(address: string): void {
+  history.replaceState(undefined, '', address);
+  announce();
 }
 
 export function useRoute(): Route {
@@ -38,4 +43,17 @@ export function useRoute(): Route {
     return () => void listeners.delete(listener);
   }, []);
   return routeOf(hash);
+}
+
+/** Returns the `instance` of the page's object, if the URL has it. */
+export function pinnedInstance({ query }: Route): number | undefined {
+  return query.has('instance') ? Number(query.get('instance')) : undefined;
+}
+
+/** Adds the object's `instance` to the URL. A restart reuses its ID, and the page must not turn to its successor. */
+export function usePin(route: Route, instance: number | undefined): void {
+  const isPinned = route.query.has('instance');
+  useEffect(() => {
+    if (!isPinned && instance !== undefined) adjust(route, { instance: String(instance) });
+  }, [isPinned, instance]);
 }

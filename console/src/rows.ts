@@ -1,6 +1,6 @@
 /* Row types of the admin views, derived from the dispatcher's column definitions. Type imports add nothing to the bundle. */
 import type * as broker from '../../dispatcher/dist/admin/amqp/broker.js';
-import type { AmqpChannelRow, AmqpConnectionRow } from '../../dispatcher/dist/admin/amqp/clients.js';
+import type { AmqpChannelRow, ListedConnection } from '../../dispatcher/dist/admin/amqp/clients.js';
 import type { audit } from '../../dispatcher/dist/admin/views/audit.js';
 import type { events } from '../../dispatcher/dist/admin/views/history.js';
 import type { nodes } from '../../dispatcher/dist/admin/views/nodes.js';
@@ -37,5 +37,5 @@ export type { ParamsField, ServiceDescription } from '../../dispatcher/dist/admi
 export type VhostRow = Readonly<broker.VhostRow>;
 export type ExchangeRow = Readonly<broker.ExchangeRow>;
 export type BindingRow = Readonly<broker.BindingRow>;
-export type ConnectionRow = Readonly<AmqpConnectionRow>;
+export type ConnectionRow = Readonly<ListedConnection>;
 export type ChannelRow = Readonly<AmqpChannelRow>;

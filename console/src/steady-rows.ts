@@ -9,14 +9,14 @@ interface Shown<R> {
 
 /**
  * Reuses the objects of unchanged table rows, so that they are not re-rendered. Can also freeze the row order (`held`),
- * so that rows do not move under the mouse pointer.
+ * so that rows do not move under the mouse pointer. The frozen rows that `items` lacks are `departed`.
  */
 export function useSteadyRows<R extends Row>(
   items: readonly R[],
   rowKey: (row: R) => string,
   held: boolean,
   asked: string,
-): readonly R[] {
+): { readonly items: readonly R[]; readonly departed: ReadonlySet<R> } {
   const last = useRef<Shown<R>>({ asked: '', rows: [] });
   const { rows } = last.current;
   const before = new Map(rows.map((row) => [rowKey(row), row]));
@@ -25,12 +25,14 @@ export function useSteadyRows<R extends Row>(
     return same !== undefined && isEqual(same, row) ? same : row;
   };
   let next: readonly R[];
+  let departed: readonly R[] = [];
   if (held && last.current.asked === asked && rows.length > 0) {
     const found = new Map(items.map((row) => [rowKey(row), row]));
     next = rows.map((row) => steady(found.get(rowKey(row)) ?? row));
+    departed = next.filter((row) => !found.has(rowKey(row)));
   } else next = items.map(steady);
   last.current = { asked, rows: next };
-  return next;
+  return { items: next, departed: new Set(departed) };
 }
 
 /** Compares two rows. Nested values are compared as JSON, which is cheap because they are small. */

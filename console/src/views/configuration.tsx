@@ -1,6 +1,7 @@
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
+import { moment } from '../format.js';
 import type { GridAnswer } from '../grid.js';
 import { Copy } from '../parts.js';
 import { addressOf } from '../route.js';
@@ -21,6 +22,18 @@ interface ReloadAnswer extends EntryChanges {
   readonly effects: readonly { readonly kind: string; readonly text: string }[];
 }
 
+/** Identifies a plan without its counts of clients and messages, which change all the time. */
+const outlineOf = ({ added, removed, changed, queues, live, restart, effects }: ReloadAnswer): string =>
+  JSON.stringify([
+    added,
+    removed,
+    changed,
+    queues,
+    live,
+    restart,
+    effects.filter(({ kind }) => ALARMING.includes(kind)).map(({ kind }) => kind),
+  ]);
+
 /** Shows the active configuration. A reload is first previewed with a dry run and can then be applied. */
 export function ConfigurationPage({ node }: { readonly node: string | undefined }) {
   const { answer: nodes } = useView<GridAnswer<NodeRow>>(
@@ -28,13 +41,16 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
     '5s',
   );
   const { answer, error } = useView<Readonly<Record<string, unknown>>>({ show: 'configuration', node }, '5s');
-  const [preview, setPreview] = useState<ReloadAnswer | undefined>(undefined);
+  const [preview, setPreview] = useState<(ReloadAnswer & { readonly readAt: number }) | undefined>(undefined);
   const [applied, setApplied] = useState<ReloadAnswer | undefined>(undefined);
   const [refusal, setRefusal] = useState('');
+  const plan = () => act<ReloadAnswer>({ do: 'reload', dryRun: true, node });
+  // A plan is relative to the active configuration, which another operator or a restart can change.
+  useLayoutEffect(() => setPreview(undefined), [answer]);
   const dryRun = async () => {
     setApplied(undefined);
     try {
-      setPreview(await act<ReloadAnswer>({ do: 'reload', dryRun: true, node }));
+      setPreview({ ...(await plan()), readAt: Date.now() });
       setRefusal('');
     } catch (failure) {
       setPreview(undefined);
@@ -58,15 +74,21 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
         {preview !== undefined && (
           <Action
             name="Reload"
-            question={
+            read={plan}
+            readsOnce
+            question={(changes: ReloadAnswer) => (
               <>
                 <p>Reload the configuration file? Either all changes are applied or none.</p>
-                <Changes changes={preview} />
+                <Changes changes={changes} />
               </>
-            }
-            run={async () => {
+            )}
+            run={async (shown) => {
+              setPreview(undefined);
+              if (outlineOf(await plan()) !== outlineOf(shown))
+                throw new Error(
+                  'Nothing was reloaded, because the changes are not those that were shown. Preview them again.',
+                );
               const done = await act<ReloadAnswer>({ do: 'reload', node });
-              // The file may have been edited since the preview.
               setApplied(done);
               return done.unchanged ? 'No changes to apply.' : 'Configuration reloaded.';
             }}
@@ -79,7 +101,13 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
         </p>
       )}
       {applied !== undefined && !applied.unchanged && <h3>Applied changes</h3>}
-      {preview !== undefined && <Changes changes={applied ?? preview} />}
+      {applied !== undefined && <Changes changes={applied} />}
+      {preview !== undefined && (
+        <>
+          <p class="quiet">Preview of the file as of {moment(preview.readAt)}. It does not include later edits.</p>
+          <Changes changes={preview} />
+        </>
+      )}
       {answer?.written !== undefined && <Written sections={answer.written as object} />}
     </section>
   );

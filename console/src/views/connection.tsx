@@ -1,20 +1,24 @@
+import { counted } from '@trunkline/dispatcher/internal/words';
 import { Action } from '../action.js';
 import { channelColumns } from '../columns.js';
 import { act } from '../dispatcher.js';
 import { moment } from '../format.js';
 import { Grid, type GridAnswer } from '../grid.js';
-import { adjust, type Route } from '../route.js';
+import { adjust, pinnedInstance, type Route, usePin } from '../route.js';
 import type { ConnectionRow } from '../rows.js';
 import { Unavailable } from '../status.js';
+import { readConnection } from '../subjects.js';
 import { type Me, useView } from '../view.js';
 
 /** The page of one AMQP connection and its channels. */
 export function ConnectionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
   const { answer, error } = useView<GridAnswer<ConnectionRow>>({ show: 'connections', where: `id == ${id}`, limit: 1 });
+  const connection = answer?.items[0];
+  usePin(route, connection?.instance);
   if (answer === undefined) return <Unavailable error={error} />;
-  const [connection] = answer.items;
-  if (connection === undefined) return <p class="empty">Connection {id} is closed.</p>;
+  if (connection === undefined || connection.instance !== (pinnedInstance(route) ?? connection.instance))
+    return <p class="empty">Connection {id} is closed.</p>;
   const { name, client, user, vhost, since, state } = connection;
   return (
     <section class="list" aria-labelledby="title">
@@ -25,14 +29,15 @@ export function ConnectionPage({ route, me }: { readonly route: Route; readonly 
         {me.rights.includes('kick') && (
           <Action
             name="Close connection"
-            question={
+            read={() => readConnection(connection)}
+            question={({ unacknowledged }: ConnectionRow) => (
               <p>
-                Close the connection of {client || name}? Its unacknowledged messages will be redelivered. Most clients
-                reconnect automatically.
+                Close the connection of {client || name}? Its {counted(unacknowledged, 'unacknowledged message')} will
+                be redelivered. Most clients reconnect automatically.
               </p>
-            }
-            run={async () => {
-              const { closed } = await act<{ closed: boolean }>({ do: 'closeConnection', connection: id });
+            )}
+            run={async ({ instance }) => {
+              const { closed } = await act<{ closed: boolean }>({ do: 'closeConnection', connection: id, instance });
               return closed ? 'Connection closed.' : 'The connection was already closed.';
             }}
           />

@@ -14,7 +14,7 @@ import {
   streamColumns,
 } from '../columns.js';
 import { Grid, type GridAnswer, type GridColumn, type Row } from '../grid.js';
-import { Command, Find } from '../parts.js';
+import { Command, FilterHint, Find } from '../parts.js';
 import { addressOf, adjust, type Route } from '../route.js';
 import type { Me } from '../view.js';
 import { SourceNotices } from './source-notices.js';
@@ -73,7 +73,16 @@ function ListPage<R extends Row>(props: ListPageProps<R>) {
         sort={sorted}
         onSort={(next) => adjust(route, { sort: next })}
         onAnswer={onAnswer}
-        empty={find === '' ? empty : <p>No matches.</p>}
+        empty={
+          find === '' ? (
+            empty
+          ) : (
+            <p>
+              No matches.
+              <FilterHint text={find} />
+            </p>
+          )
+        }
       />
     </section>
   );
@@ -117,7 +126,7 @@ export const SessionsPage = ({ route }: { readonly route: Route }) => (
     view="sessions"
     title="Sessions"
     columns={sessionColumns}
-    rowKey={({ id }) => String(id)}
+    rowKey={({ instance }) => String(instance)}
     sort="-outboxBytes"
     filters={[['behind', 'behind == true']]}
     empty={<p>No clients are connected.</p>}
@@ -211,7 +220,7 @@ export const ConnectionsPage = ({ route }: { readonly route: Route }) => (
     view="connections"
     title="AMQP connections"
     columns={connectionColumns}
-    rowKey={({ id }) => String(id)}
+    rowKey={({ id, instance }) => `${id} ${instance}`}
     sort="-unacknowledged"
     filters={[['not running', 'state != "running"']]}
     empty={<p>No AMQP clients are connected.</p>}

@@ -3,18 +3,23 @@ import { counted, durationText } from '@trunkline/dispatcher/internal/words';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
 import { addressOf } from '../route.js';
+import type { SessionRow } from '../rows.js';
 import { Badge, Icon } from '../status.js';
-import type { Me } from '../view.js';
+import { readSession, type SessionName } from '../subjects.js';
+import { type Me, useOutdated } from '../view.js';
 
 /** The health summary and the current problems, most severe first. */
 export function Problems({ overview, me }: { readonly overview: Overview; readonly me: Me }) {
   const { items, total, state, parts } = overview;
   const isHealthy = state === 'ok' || state === 'info';
+  const isOutdated = useOutdated();
   return (
     <section aria-labelledby="problems">
       <div class="summary">
-        <Icon tone={isHealthy ? 'ok' : (state ?? 'warning')} />
-        <h2 id="problems">{isHealthy ? 'Everything is healthy' : 'Problems'}</h2>
+        <Icon tone={isOutdated ? 'neutral' : isHealthy ? 'ok' : (state ?? 'warning')} />
+        <h2 id="problems">
+          {isOutdated ? 'The current state is unknown' : isHealthy ? 'Everything is healthy' : 'Problems'}
+        </h2>
         <p class="quiet">{parts.map(({ text }) => text).join('; ')}</p>
       </div>
       {items.length > 0 && (
@@ -73,14 +78,14 @@ const failurePages = ['queues', 'services', 'streams', 'sessions', 'providers', 
 
 /** Buttons for a problem, limited to the actions that the user is permitted to run. */
 function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; readonly me: Me }) {
-  const { kind, code, session, node } = trouble;
+  const { kind, code, session, instance, node } = trouble;
   if (kind === 'behind') {
     return (
       <div class="buttons">
-        <a class="button" href={addressOf('session', { id: session, node })}>
+        <a class="button" href={addressOf('session', { id: session, instance, node })}>
           Details
         </a>
-        {me.rights.includes('kick') && <Kick session={session!} node={node} what={trouble.text} />}
+        {me.rights.includes('kick') && <Kick session={{ id: session!, instance: instance!, node }} />}
       </div>
     );
   }
@@ -121,29 +126,25 @@ function ProblemActions({ problem: trouble, me }: { readonly problem: Trouble; r
 }
 
 /** A button that closes a session permanently. */
-export function Kick({
-  session,
-  node,
-  what,
-}: {
-  readonly session: number;
-  readonly node: string | undefined;
-  readonly what: string;
-}) {
+export function Kick({ session }: { readonly session: SessionName }) {
   return (
     <Action
       name="Close session"
-      question={
+      read={() => readSession(session)}
+      question={({ id, name, user, requests, consumers, provider }: SessionRow) => (
         <>
           <p>
-            Close session {session} permanently? The client receives no more messages and does not reconnect
-            automatically.
+            Close session {id} permanently? The client receives no more messages and does not reconnect automatically.
           </p>
-          <p class="quiet">{what}</p>
+          <p class="quiet">
+            {name || '(no name)'}
+            {user !== '' && `, user ${user}`}: {counted(requests, 'subscription')}, {counted(consumers, 'queue')}
+            {provider && ', also a provider'}.
+          </p>
         </>
-      }
-      run={async () => {
-        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session, node });
+      )}
+      run={async ({ id, instance }) => {
+        const { kicked } = await act<{ kicked: boolean }>({ do: 'kick', session: id, instance, node: session.node });
         return kicked ? 'Session closed.' : 'The session was already closed.';
       }}
     />

@@ -4,37 +4,49 @@ import { connectProvider } from 'trunkline/browser';
 import { Action } from '../action.js';
 import { act, currentClient } from '../dispatcher.js';
 import type { QueueRow } from '../rows.js';
+import { readQueue } from '../subjects.js';
 
-export function Purge({ queue }: { readonly queue: QueueRow }) {
-  const { code, name, messages, groups, declaredBy, amqpName } = queue;
+interface ChangeProps {
+  readonly queue: QueueRow;
+  /** Called when messages may have left the queue. */
+  readonly onChange: () => void;
+}
+
+export function Purge({ queue, onChange }: ChangeProps) {
   return (
     <Action
       name="Purge"
-      question={
+      read={() => readQueue(queue)}
+      question={({ name, messages, groups, declaredBy, amqpName }: QueueRow) => (
         <p>
           Permanently delete {counted(messages, 'message')} from {name}? This affects {counted(groups.length, 'group')}.
           {declaredBy === 'amqp' && amqpName !== '' && ' Messages of higher priorities are deleted too.'}
         </p>
-      }
-      run={async () => `${counted((await act<{ purged: number }>({ do: 'purge', code })).purged, 'message')} deleted.`}
+      )}
+      run={async ({ code, instance, node }) => {
+        const { purged } = await act<{ purged: number }>({ do: 'purge', code, instance, node }).finally(onChange);
+        return `${counted(purged, 'message')} deleted.`;
+      }}
     />
   );
 }
 
+const hasAutomatic = ({ deadLetterQueue, options }: QueueRow): boolean =>
+  deadLetterQueue !== 0 && deadLetterQueue !== (options as { deadLetter: unknown }).deadLetter;
+
 export function DeleteQueue({ queue }: { readonly queue: QueueRow }) {
-  const { code, name, messages, groups, deadLetterQueue, options } = queue;
-  const hasAutomatic = deadLetterQueue !== 0 && deadLetterQueue !== (options as { deadLetter: unknown }).deadLetter;
   return (
     <Action
       name="Delete queue"
-      question={
+      read={() => readQueue(queue)}
+      question={(current: QueueRow) => (
         <p>
-          Permanently delete {name} with {counted(messages, 'message')} and {counted(groups.length, 'group')}?
-          {hasAutomatic && ' Its dead letters are deleted too.'}
+          Permanently delete {current.name} with {counted(current.messages, 'message')} and{' '}
+          {counted(current.groups.length, 'group')}?{hasAutomatic(current) && ' Its dead letters are deleted too.'}
         </p>
-      }
-      run={async () => {
-        const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteQueue', code });
+      )}
+      run={async ({ code, instance, node }) => {
+        const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteQueue', code, instance, node });
         return deleted ? 'Queue deleted.' : 'The queue was already deleted.';
       }}
     />
@@ -55,14 +67,15 @@ export function KeepXDeath({ checked, onChange }: { readonly checked: boolean; o
   );
 }
 
-export function Redrive({ queue: { code, name, messages } }: { readonly queue: QueueRow }) {
+export function Redrive({ queue, onChange }: ChangeProps) {
   const [filter, setFilter] = useState('');
   const [to, setTo] = useState('');
   const [keepXDeath, setKeepXDeath] = useState(false);
   return (
     <Action
       name="Redrive"
-      question={
+      read={() => readQueue(queue)}
+      question={({ name, messages }: QueueRow) => (
         <>
           <p>
             Move dead letters back to the consumer groups that failed them? {name} holds {counted(messages, 'message')}.
@@ -89,9 +102,9 @@ export function Redrive({ queue: { code, name, messages } }: { readonly queue: Q
           </label>
           <KeepXDeath checked={keepXDeath} onChange={setKeepXDeath} />
         </>
-      }
-      run={async () => {
-        const options = { filter, keepXDeath, ...(to !== '' && { to: /^\d+$/.test(to) ? Number(to) : to }) };
+      )}
+      run={async ({ code, instance }) => {
+        const options = { filter, keepXDeath, instance, ...(to !== '' && { to: /^\d+$/.test(to) ? Number(to) : to }) };
         const {
           redriven,
           skipped,
@@ -99,7 +112,7 @@ export function Redrive({ queue: { code, name, messages } }: { readonly queue: Q
           destinations,
           names,
           warnings = [],
-        } = await currentClient()!.queues.redrive(code, options);
+        } = await currentClient()!.queues.redrive(code, options).finally(onChange);
         const queues = new Set(destinations.map((each) => names?.[each.code] ?? each.code));
         const why = reasons.map(({ reason }) => reason).join('; ');
         return [

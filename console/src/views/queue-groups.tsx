@@ -3,21 +3,15 @@ import { Action } from '../action.js';
 import { Bad, Count } from '../columns.js';
 import { act } from '../dispatcher.js';
 import { Command } from '../parts.js';
-import type { GroupRow } from '../rows.js';
+import type { GroupRow, QueueRow } from '../rows.js';
 import { Badge } from '../status.js';
+import { readGroup } from '../subjects.js';
 
 /** The group that all AMQP consumers of a queue share. It cannot be deleted. */
 const AMQP_GROUP = 'amqp';
 
-export function Groups({
-  code,
-  groups,
-  may,
-}: {
-  readonly code: number;
-  readonly groups: readonly GroupRow[];
-  readonly may: boolean;
-}) {
+export function Groups({ queue, may }: { readonly queue: QueueRow; readonly may: boolean }) {
+  const { code, groups } = queue;
   const isOrdered = groups.some(({ held }) => held !== undefined);
   return (
     <section aria-labelledby="groups">
@@ -110,7 +104,7 @@ export function Groups({
                   <td>{group.filter === '' ? <span class="quiet">no filter</span> : <code>{group.filter}</code>}</td>
                   {may && (
                     <td>
-                      <GroupActions code={code} group={group} />
+                      <GroupActions queue={queue} group={group} />
                     </td>
                   )}
                 </tr>
@@ -129,13 +123,18 @@ function GroupState({ group: { paused, online, failing } }: { readonly group: Gr
   return online ? <Badge tone="ok">active</Badge> : <Badge tone="info">no consumers</Badge>;
 }
 
-function GroupActions({ code, group }: { readonly code: number; readonly group: GroupRow }) {
-  const { name, outstanding, waiting, online, paused } = group;
+function GroupActions({ queue, group }: { readonly queue: QueueRow; readonly group: GroupRow }) {
+  const { name, online, paused } = group;
+  const read = () => readGroup(queue, group);
+  const target = ({ instance }: GroupRow) => ({ code: queue.code, group: name, instance, node: queue.node });
   return (
     <div class="buttons">
       <Action
+        // An open dialog must close instead of turning into the opposite action.
+        key={String(paused)}
         name={paused ? 'Resume' : 'Pause'}
-        question={
+        read={read}
+        question={({ waiting, members }: GroupRow) =>
           paused ? (
             <p>
               Resume delivery to {name}? {counted(waiting, 'message is', 'messages are')} waiting.
@@ -143,40 +142,42 @@ function GroupActions({ code, group }: { readonly code: number; readonly group: 
           ) : (
             <p>
               Pause delivery to {name}? The group stays paused across restarts. Its{' '}
-              {counted(group.members.length, 'consumer')} will receive nothing until it is resumed, and new messages
-              stay in the queue.
+              {counted(members.length, 'consumer')} will receive nothing until it is resumed, and new messages stay in
+              the queue.
             </p>
           )
         }
-        run={async () => {
-          await act({ do: paused ? 'resumeGroup' : 'pauseGroup', code, group: name });
+        run={async (current) => {
+          await act({ do: paused ? 'resumeGroup' : 'pauseGroup', ...target(current) });
           return paused ? 'Delivery resumed.' : 'Delivery paused.';
         }}
       />
       <Action
         name="Redeliver"
-        question={
+        read={read}
+        question={({ outstanding }: GroupRow) => (
           <p>
             Redeliver the messages that {name} has not acknowledged ({exactText(outstanding)}) or has delayed? Messages
             that are being processed may be processed twice.
           </p>
-        }
-        run={async () => {
-          const { redelivered } = await act<{ redelivered: number }>({ do: 'redeliver', code, group: name });
+        )}
+        run={async (current) => {
+          const { redelivered } = await act<{ redelivered: number }>({ do: 'redeliver', ...target(current) });
           return `${counted(redelivered, 'message')} will be redelivered.`;
         }}
       />
       {!online && name !== AMQP_GROUP && (
         <Action
           name="Delete group"
-          question={
+          read={read}
+          question={({ waiting }: GroupRow) => (
             <p>
               Delete the group {name} and its position? Its {counted(waiting, 'unprocessed message')} will no longer be
               retained for the group.
             </p>
-          }
-          run={async () => {
-            const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteGroup', code, group: name });
+          )}
+          run={async (current) => {
+            const { deleted } = await act<{ deleted: boolean }>({ do: 'deleteGroup', ...target(current) });
             return deleted ? 'Group deleted.' : 'The group was already deleted.';
           }}
         />

@@ -2,19 +2,30 @@ import { bytesText, counted, durationText } from '@trunkline/dispatcher/internal
 import { useEffect, useState } from 'preact/hooks';
 import { Action } from '../action.js';
 import { act } from '../dispatcher.js';
+import { moment } from '../format.js';
 import { type Page, type Peeked, type Place, readPage } from '../message-pages.js';
-import { Json } from '../parts.js';
+import { FilterHint, Json } from '../parts.js';
 import type { QueueRow } from '../rows.js';
 import { KeepXDeath } from './queue-actions.js';
 
 const OLDEST: Place = { from: 1 };
 const NEWEST: Place = { to: Number.MAX_SAFE_INTEGER };
 
-/** Browses the messages of a queue without consuming them. A page is fetched once and is not updated live. */
-export function Messages({ queue, mayRedrive }: { readonly queue: QueueRow; readonly mayRedrive: boolean }) {
-  const { code, first, last } = queue;
+interface MessagesProps {
+  readonly queue: QueueRow;
+  /** Number of the user's actions that may have removed messages. */
+  readonly changes: number;
+  readonly mayRedrive: boolean;
+}
+
+/**
+ * Browses the messages of a queue without consuming them. Every read is audited, so a page is read only at the user's
+ * request or action. In between, it loses the messages that have left the head of the queue.
+ */
+export function Messages({ queue, changes, mayRedrive }: MessagesProps) {
+  const { code, instance, first, last } = queue;
   const [query, setQuery] = useState({ place: OLDEST, find: '' });
-  const [page, setPage] = useState<Page | undefined>(undefined);
+  const [page, setPage] = useState<(Page & { readonly readAt: number }) | undefined>(undefined);
   const [error, setError] = useState('');
   // The effect ignores `first` and `last`, so that a new message does not replace the page that is being read.
   useEffect(() => {
@@ -22,12 +33,12 @@ export function Messages({ queue, mayRedrive }: { readonly queue: QueueRow; read
     const { signal } = abort;
     setPage(undefined);
     setError('');
-    readPage({ code, first, last, find: query.find, signal }, query.place).then(
-      (found) => signal.aborted || setPage(found),
+    readPage({ code, instance, first, last, find: query.find, signal }, query.place).then(
+      (found) => signal.aborted || setPage({ ...found, readAt: Date.now() }),
       (failure: Error) => signal.aborted || setError(failure.message),
     );
     return () => abort.abort();
-  }, [code, query]);
+  }, [query, changes]);
   const go = (place: Place) => setQuery({ ...query, place });
   const refresh = () => setQuery((current) => ({ ...current }));
   const submit = (event: Event) => {
@@ -35,12 +46,15 @@ export function Messages({ queue, mayRedrive }: { readonly queue: QueueRow; read
     const fields = new FormData(event.currentTarget as HTMLFormElement);
     setQuery({ place: { from: Number(fields.get('sequence')) || 1 }, find: String(fields.get('search')).trim() });
   };
-  const [start, end] = [page?.items[0]?.sequence, page?.items.at(-1)?.sequence];
+  const items = page?.items.filter(({ sequence }) => sequence >= first) ?? [];
+  const [start, end] = [items[0]?.sequence, page?.items.at(-1)?.sequence];
+  const hasLeft = end !== undefined && queue.messages > 0;
   return (
     <section aria-labelledby="messages">
       <div class="bar">
         <h2 id="messages">
-          Messages <span class="quiet">{start !== undefined && `${start} to ${end}`}</span>
+          Messages{' '}
+          <span class="quiet">{start !== undefined && `${start} to ${end}, as of ${moment(page!.readAt)}`}</span>
         </h2>
         <div class="buttons">
           <button type="button" onClick={refresh}>
@@ -81,12 +95,19 @@ export function Messages({ queue, mayRedrive }: { readonly queue: QueueRow; read
         </p>
       )}
       {error === '' && start === undefined && (
-        <p class="empty card">{page === undefined ? 'Reading…' : 'No messages found.'}</p>
+        <p class="empty card">
+          {page === undefined
+            ? 'Reading…'
+            : hasLeft
+              ? 'The messages of this page have left the queue.'
+              : 'No messages found.'}
+          {page?.items.length === 0 && <FilterHint text={query.find} />}
+        </p>
       )}
       {start !== undefined && (
         <ol class="messages card">
-          {page?.items.map((item) => (
-            <QueueMessage key={item.sequence} code={code} item={item} mayRedrive={mayRedrive} onChange={refresh} />
+          {items.map((item) => (
+            <QueueMessage key={item.sequence} queue={queue} item={item} mayRedrive={mayRedrive} onChange={refresh} />
           ))}
         </ol>
       )}
@@ -105,19 +126,19 @@ function deadLetterReason({ attrs = {} }: Peeked): string | undefined {
 }
 
 interface MessageProps {
-  readonly code: number;
+  readonly queue: QueueRow;
   readonly item: Peeked;
   /** False if a redrive of this code would read the queue's own dead letter queue. */
   readonly mayRedrive: boolean;
   readonly onChange: () => void;
 }
 
-function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
+function QueueMessage({ queue: { code, instance }, item, mayRedrive, onChange }: MessageProps) {
   const { sequence, ageMs, tag, key, body, attrs = {} } = item;
   const reason = deadLetterReason(item);
   const [keepXDeath, setKeepXDeath] = useState(false);
   const redrive = async () => {
-    const request = { do: 'redrive', code, after: sequence - 1, until: sequence, keepXDeath };
+    const request = { do: 'redrive', code, instance, after: sequence - 1, until: sequence, keepXDeath };
     const { redriven, reasons, warnings } = await act<{
       redriven: number;
       warnings?: string[];
@@ -129,7 +150,7 @@ function QueueMessage({ code, item, mayRedrive, onChange }: MessageProps) {
     return redriven > 0 ? 'Message moved back.' : 'The message is no longer in the queue.';
   };
   const remove = async () => {
-    const { removed } = await act<{ removed: boolean }>({ do: 'remove', code, sequence });
+    const { removed } = await act<{ removed: boolean }>({ do: 'remove', code, instance, sequence });
     onChange();
     return removed ? 'Message removed.' : 'The message was already removed.';
   };

@@ -1,4 +1,5 @@
 import { bytesText, compactText, counted, durationText } from '@trunkline/dispatcher/internal/words';
+import { useState } from 'preact/hooks';
 import { type ChartDefinition, Charts } from '../chart.js';
 import { fillOf, queuePlace } from '../columns.js';
 import type { GridAnswer } from '../grid.js';
@@ -42,10 +43,12 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
   const recording = useRecording(String(code), rangeOf(route));
   // The other kinds of events concern live services only.
   const events = useEvents('kind == "store" || kind == "memory" || kind == "node"')?.items;
+  const [changes, setChanges] = useState(0);
+  const onChange = () => setChanges((count) => count + 1);
   if (answer === undefined) return <Unavailable error={error} />;
   const [queue] = answer.items;
   if (queue === undefined) return <p class="empty">Unknown queue {code}.</p>;
-  const { name, groups, declaredBy, orphaned, storage, node, deadLetterQueue: deadLetter } = queue;
+  const { name, declaredBy, orphaned, storage, node, deadLetterQueue: deadLetter } = queue;
   const owner = queue.origin || code;
   const holdsDeadLetters = description?.kind === 'queue' && description.holdsDeadLetters;
   const may =
@@ -69,17 +72,24 @@ export function QueuePage({ route, me }: { readonly route: Route; readonly me: M
               Dead letters
             </a>
           )}
-          {may && holdsDeadLetters && <Redrive queue={queue} />}
+          {may && holdsDeadLetters && <Redrive queue={queue} onChange={onChange} />}
           {may && !orphaned && declaredBy !== 'dispatcher' && <PublishTest queue={queue} />}
-          {may && <Purge queue={queue} />}
+          {may && <Purge queue={queue} onChange={onChange} />}
           {may && (declaredBy === 'admin' || orphaned) && <DeleteQueue queue={queue} />}
         </div>
         <Figures queue={queue} />
       </section>
       <QueueOptions queue={queue} />
       <Charts route={route} definitions={charts} recording={recording} events={events} />
-      <Groups code={code} groups={groups} may={may} />
-      {may && <Messages key={code} queue={queue} mayRedrive={holdsDeadLetters || deadLetter === 0} />}
+      <Groups queue={queue} may={may} />
+      {may && (
+        <Messages
+          key={queue.instance}
+          queue={queue}
+          changes={changes}
+          mayRedrive={holdsDeadLetters || deadLetter === 0}
+        />
+      )}
     </>
   );
 }

@@ -11,7 +11,7 @@ import { Action } from '../action.js';
 import { type ChartDefinition, Charts } from '../chart.js';
 import { codesOf, serviceKey } from '../columns.js';
 import { act } from '../dispatcher.js';
-import { units } from '../format.js';
+import { moment, units } from '../format.js';
 import type { GridAnswer } from '../grid.js';
 import { rangeOf, useRecording, useServiceEvents } from '../history.js';
 import { addressOf, type Route } from '../route.js';
@@ -92,7 +92,7 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
         {row.lastError !== '' && (
           <p class="quiet">
             {counted(row.requestsFailed, 'request has', 'requests have')} failed since startup, most recently with{' '}
-            <code>{row.lastError}</code>.
+            <code>{row.lastError}</code> at {moment(row.lastErrorAt)}.
           </p>
         )}
       </section>

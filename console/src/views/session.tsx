@@ -2,8 +2,9 @@ import { bytesText, compactText, counted, exactText } from '@trunkline/dispatche
 import { subscriptionColumns } from '../columns.js';
 import { moment } from '../format.js';
 import { Grid } from '../grid.js';
-import { adjust, type Route } from '../route.js';
+import { adjust, pinnedInstance, type Route, usePin } from '../route.js';
 import type { SessionRow } from '../rows.js';
+import { Unavailable } from '../status.js';
 import { type Me, useView } from '../view.js';
 import { Kick } from './problems.js';
 
@@ -11,13 +12,19 @@ import { Kick } from './problems.js';
 export function SessionPage({ route, me }: { readonly route: Route; readonly me: Me }) {
   const id = Number(route.query.get('id'));
   const named = route.query.get('node') ?? undefined;
-  const { answer, error } = useView<{ session: SessionRow }>({ show: 'session', id, node: named, limit: 1 });
+  const instance = pinnedInstance(route);
+  const question = { show: 'session', id, instance, node: named };
+  const { answer, error, errorCode } = useView<{ session: SessionRow }>({ ...question, limit: 1 });
+  usePin(route, answer?.session.instance);
   if (answer === undefined) {
-    return error === '' ? null : <p class="empty">Session {id} has ended.</p>;
+    return errorCode === 'PARAMS_INVALID' ? (
+      <p class="empty">Session {id} has ended.</p>
+    ) : (
+      <Unavailable error={error} />
+    );
   }
   const { session } = answer;
-  const { name, user, role, link, since, requests, consumers, messagesOut, bytesOut, outboxBytes, lost, provider } =
-    session;
+  const { name, user, role, link, since, consumers, messagesOut, bytesOut, outboxBytes, lost } = session;
   const { node } = session;
   const isMe = me.session === id && me.node === node;
   const who = [user, role].filter(Boolean).join(', ');
@@ -31,13 +38,7 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
             {node !== undefined && ` on ${node}`}
           </span>
         </h2>
-        {me.rights.includes('kick') && !isMe && (
-          <Kick
-            session={id}
-            node={node}
-            what={`${name}: ${counted(requests, 'subscription')}, ${counted(consumers, 'queue')}${provider ? ', also a provider' : ''}.`}
-          />
-        )}
+        {me.rights.includes('kick') && !isMe && <Kick session={session} />}
       </div>
       <p>
         {who !== '' && `${who}. `}Connected from {link} since {moment(since)}. Received {compactText(messagesOut)}{' '}
@@ -48,7 +49,7 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
       </p>
       <Grid
         label="subscriptions"
-        question={{ show: 'session', id, node, rates: true }}
+        question={{ ...question, node, rates: true }}
         columns={subscriptionColumns}
         rowKey={({ stream, lane }) => `${stream} ${lane}`}
         sort={route.query.get('sort') ?? '-lost'}

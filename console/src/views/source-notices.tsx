@@ -21,7 +21,11 @@ export function SourceNotices({ find, me }: { readonly find: string; readonly me
               <b>{source.name}</b>
               {source.node !== undefined && ` on ${source.node}`} {stateText(source)}
             </p>
-            {source.lastError !== '' && <p class="quiet">Last error: {source.lastError}</p>}
+            {source.lastError !== '' && (
+              <p class="quiet">
+                Last error{source.lastErrorAt > 0 && ` at ${moment(source.lastErrorAt)}`}: {source.lastError}
+              </p>
+            )}
           </div>
           {isSlowed(source) && source.code > 0 && me.rights.includes('reload') && <Resume source={source} />}
         </li>

@@ -1,7 +1,9 @@
 import { compactText, counted } from '@trunkline/dispatcher/internal/words';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import { Params, Status } from '../columns.js';
 import { Curves } from '../curves.js';
+import { units } from '../format.js';
+import { useRate } from '../rate.js';
 import { addressOf, type Route } from '../route.js';
 import type { StreamRow, SubscriberRow } from '../rows.js';
 import { Missing } from '../status.js';
@@ -12,9 +14,6 @@ import { Watch } from './watch.js';
 const LIMIT = 2000;
 /** Maximum number of subscribers listed by name in each box of the diagram. */
 const NAMED = 12;
-/** Shortest time over which a rate is measured, and the time without an update after which it is 0, in milliseconds. */
-const MIN_RATE_MS = 400;
-const IDLE_MS = 1500;
 
 interface StreamAnswer {
   readonly stream: StreamRow;
@@ -23,20 +22,37 @@ interface StreamAnswer {
   readonly missing?: readonly string[];
 }
 
+/** Returns the inputs that name the stream of a link, or undefined if the link is damaged. */
+function subjectOf({ query }: Route): object | undefined {
+  const [line, code, params] = ['line', 'code', 'params'].map((name) => query.get(name) ?? '');
+  if (!/^\d+$/.test(code || line!)) return undefined;
+  if (code === '') return { line: Number(line), node: query.get('node') ?? undefined };
+  try {
+    return { code: Number(code), ...(params === '' ? {} : { params: JSON.parse(params!) as unknown }) };
+  } catch {
+    return undefined;
+  }
+}
+
 /** The page of one stream, with a diagram of its providers and its subscribers, grouped by filter. */
 export function StreamPage({ route }: { readonly route: Route }) {
-  const [line, code, params] = ['line', 'code', 'params'].map((name) => route.query.get(name) ?? '');
-  const subject =
-    code === ''
-      ? { line: Number(line), node: route.query.get('node') ?? undefined }
-      : { code: Number(code), ...(params === '' ? {} : { params: JSON.parse(params!) as unknown }) };
-  const { answer, error } = useView<StreamAnswer>({
-    show: 'stream',
-    ...subject,
-    rates: true,
-    sort: 'lane',
-    limit: LIMIT,
-  });
+  const subject = subjectOf(route);
+  const { answer, error } = useView<StreamAnswer>(
+    subject && {
+      show: 'stream',
+      ...subject,
+      rates: true,
+      sort: 'lane',
+      limit: LIMIT,
+    },
+  );
+  if (subject === undefined) {
+    return (
+      <p class="empty">
+        This link is incomplete. Find the stream in the <a href={addressOf('streams')}>list of streams</a>.
+      </p>
+    );
+  }
   if (answer === undefined) {
     return error === '' ? null : (
       <div class="empty">
@@ -76,26 +92,6 @@ function lanesOf(items: readonly SubscriberRow[]): LaneOfMap[] {
   return [...lanes].map(([lane, members]) => ({ lane, members })).sort((a, b) => b.members.length - a.members.length);
 }
 
-/** Returns the increase per second of a counter, or undefined until it has been measured. */
-function useRate(count: number): number | undefined {
-  const [rate, setRate] = useState<number | undefined>(undefined);
-  const last = useRef({ count, time: performance.now() });
-  useEffect(() => {
-    const measure = () => {
-      const time = performance.now();
-      const elapsed = time - last.current.time;
-      if (elapsed < MIN_RATE_MS) return;
-      setRate(Math.round(Math.max(0, ((count - last.current.count) * 1000) / elapsed)));
-      last.current = { count, time };
-    };
-    measure();
-    // A counter that has stopped causes no more updates, so only a timer can bring its rate down to 0.
-    const timer = setInterval(measure, IDLE_MS);
-    return () => clearInterval(timer);
-  }, [count]);
-  return rate;
-}
-
 function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
   const { stream, items, total } = answer;
   const { upstreams, subscribers } = stream;
@@ -128,7 +124,8 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
         <div class={stream.status === 'live' ? 'box request' : 'box request attention'} data-end="request">
           <Params text={stream.params} />
           <Status row={stream} />
-          <span>{messagesIn === undefined ? '–' : compactText(messagesIn)} in/s</span>
+          {stream.reason !== '' && <span>{stream.reason}</span>}
+          <span>{messagesIn === undefined ? '–' : units.count(messagesIn)} in/s</span>
           <span class="quiet">{counted(subscribers, 'subscriber')}</span>
           {stream.owner !== undefined && <span class="quiet">owner {stream.owner}</span>}
         </div>
@@ -153,12 +150,12 @@ function Lane({ lane, members, messagesIn }: LaneOfMap & { readonly messagesIn: 
     node === undefined ? '' : `on ${node}`,
   ].filter(Boolean);
   const slow = members.some(({ behind, lost }) => behind || lost > 0);
-  const part = messagesIn === undefined || messagesIn < Math.max(1, messages) ? '' : ` of ${compactText(messagesIn)}`;
+  const part = messagesIn === undefined || messagesIn < Math.max(1, messages) ? '' : ` of ${units.count(messagesIn)}`;
   return (
     <li class={slow ? 'box attention' : 'box'} data-end={`lane ${lane}`}>
       {filter === '' ? <span>no filter</span> : <code>{filter}</code>}
       <span class="quiet">
-        {filter === '' ? compactText(messagesIn ?? messages) : `${compactText(messages)}${part}`}/s
+        {filter === '' ? units.count(messagesIn ?? messages) : `${compactText(messages)}${part}`}/s
         {how.length > 0 && `, ${how.join(', ')}`}
       </span>
       <ul>

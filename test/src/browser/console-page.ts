@@ -93,6 +93,10 @@ export class ConsolePage {
     await this.press(name);
   }
 
+  dialogButtons(): Promise<unknown> {
+    return this.run(`[...document.querySelectorAll('dialog[open] button')].map((each) => each.textContent)`);
+  }
+
   /** Focuses the button with this label, and holds Enter down until the key has repeated several times. */
   async holdEnter(name: string): Promise<void> {
     const focus = `[...document.querySelectorAll('button')].find((each) => each.textContent === ${JSON.stringify(name)})`;
