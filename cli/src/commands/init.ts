@@ -86,7 +86,7 @@ function createStarter(directory: string): string[] {
     '  node provide.mjs',
     '  node subscribe.mjs',
     '',
-    'The dispatcher prints a link to its console.',
+    'The console is then at the link that the dispatcher prints.',
   ];
 }
 

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { blocksOf } from '../docs/repository.js';
+import { adminFetch } from '../support/admin-token.js';
 import { Browser } from '../support/browser.js';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { freePort } from '../support/process-system.js';
@@ -80,7 +81,7 @@ test('the recipe for a streamed answer', requires('chromium'), async (t) => {
     await second.reload();
     await second.shows(`done: ${text}end`);
     assert.match(
-      await (await fetch(`http://127.0.0.1:${port}/metrics`)).text(),
+      await (await adminFetch(`http://127.0.0.1:${port}/metrics`)).text(),
       /^trunkline_delta_saved_bytes_total\S* [1-9]/m,
     );
   });

@@ -22,7 +22,7 @@ test('init creates a working dispatcher configuration, provider and subscriber',
   for (const name of names) assert.match(init.out, new RegExp(`^ {2}wrote ${name} `, 'm'));
   assert.match(
     init.out,
-    /\n {2}npx trunkline dispatcher\n {2}node provide.mjs\n {2}node subscribe.mjs\n\nThe dispatcher prints a link/,
+    /\n {2}npx trunkline dispatcher\n {2}node provide.mjs\n {2}node subscribe.mjs\n\nThe console is/,
   );
   const use = (from: string, to: string) => {
     for (const name of names) {

@@ -4,6 +4,8 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, symli
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { ConsolePage } from '../browser/console-page.js';
+import { Browser } from '../support/browser.js';
 import { connect } from '@trunkline/subscriber';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
@@ -104,6 +106,16 @@ test('the demo uses a free HTTP port if the configured port is in use', async (c
   const headers = { authorization: `Bearer ${/#token=(\w+)/.exec(running.out)![1]}` };
   const answer = await fetch(`${port}/api/streams?sort=-subscribers&limit=1`, { headers });
   assert.deepEqual(((await answer.json()) as { items: { code: number }[] }).items[0]?.code, 2201);
+  assert.equal(await running.kill('SIGINT'), 0);
+});
+
+test('the link that the demo prints opens the console without a login', requires('chromium'), async (context) => {
+  const file = await writeDemoFile(context, { http: '127.0.0.1:0' });
+  const running = runScript(context, [demo('main.mjs'), '--config', file]);
+  const link = () => /^Web console: (\S+)\/(#token=\w+)\n/m.exec(running.out);
+  await running.until(() => link() !== null, 'the demo prints the link');
+  const page = await ConsolePage.open(await Browser.start(context), link()![1]!, link()![2]);
+  await page.shows(/Calls saved/i);
   assert.equal(await running.kill('SIGINT'), 0);
 });
 

@@ -68,4 +68,10 @@ export const ADAPTATIONS: readonly { readonly file: string; readonly from: strin
     from: 'push: true }',
     to: "push: true, params: { properties: { user: { type: 'string' } } } }",
   })),
+  // The test reads a metric, which the page's programs do not.
+  {
+    file: 'browser/streamed-answers.test',
+    from: 'await (await fetch(',
+    to: "await (await (await import('../support/admin-token.js')).adminFetch(",
+  },
 ];
