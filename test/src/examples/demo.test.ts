@@ -4,9 +4,9 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, symli
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { connect } from '@trunkline/subscriber';
 import { ConsolePage } from '../browser/console-page.js';
 import { Browser } from '../support/browser.js';
-import { connect } from '@trunkline/subscriber';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository, runScript, trunkline } from '../support/command.js';
 import { EventReader } from '../support/event-reader.js';
