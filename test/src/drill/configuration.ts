@@ -59,7 +59,6 @@ export function dispatcherFile(
     modules: { returnHandlers },
     token: TOKEN,
     tokens: [TOKEN],
-    token: TOKEN,
     access: {
       jwt: { secret: SECRET, roles: ['application', 'operator', 'even'] },
       roles: {
