@@ -33,7 +33,6 @@ const programs = new Map([
   [join(root, 'cli/dist/main.js'), 'cli.js'],
   [join(root, 'dispatcher/dist/sources/process/main.js'), 'sources-process.js'],
   [join(root, 'dispatcher/dist/sources/process/modules/probe-main.js'), 'module-probe.js'],
-  [join(root, 'dispatcher/dist/sources/process/modules/import-hooks.js'), 'import-hooks.js'],
   [join(root, 'dispatcher/dist/stores/sqlite/worker.js'), 'store-worker.js'],
 ]);
 const nodeEntries = new Map([...exportedAs('default'), ...exportedAs('react-server'), ...programs]);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -22,24 +22,6 @@ export interface HttpHandlers {
   webSocket(request: IncomingMessage, socket: Duplex, head: Buffer): void;
 }
 
-/**
- * A request that counts as an upgrade only if it asks for WebSocket. Other offers, such as `Upgrade: h2c`, are ignored
- * and answered over HTTP/1.1 (RFC 9110 §7.8). Node.js reads `upgrade` to choose between its `request` and `upgrade`
- * events, and Node.js 20 has no option for that choice.
- */
-class HttpRequest extends IncomingMessage {
-  declare private offersUpgrade: boolean | null;
-
-  get upgrade(): boolean {
-    if (this.offersUpgrade !== true) return false;
-    return this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket';
-  }
-
-  set upgrade(offered: boolean | null) {
-    this.offersUpgrade = offered;
-  }
-}
-
 /** The server socket of the HTTP port, with or without TLS. */
 export class HttpPort {
   private readonly server: Server | SecureServer;
@@ -52,7 +34,8 @@ export class HttpPort {
     private readonly log: Log,
   ) {
     const options = {
-      IncomingMessage: HttpRequest,
+      // Other offers, such as `Upgrade: h2c`, are ignored and answered over HTTP/1.1 (RFC 9110 §7.8).
+      shouldUpgradeCallback: ({ headers }: IncomingMessage) => headers.upgrade?.toLowerCase() === 'websocket',
       headersTimeout: requestMs,
       requestTimeout: requestMs,
       connectionsCheckingInterval: Math.min(1000, requestMs),

@@ -17,7 +17,7 @@ export class ModuleInstance {
   ) {}
 
   async start(module: ModuleDefinition): Promise<void> {
-    const url = await this.run(() => urlToImport(module));
+    const url = urlToImport(module);
     watchModule(url, this.onFault);
     this.hooks = await this.run(async () => {
       const loaded = (await import(url)) as { default?: Factory };

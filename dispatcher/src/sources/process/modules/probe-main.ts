@@ -1,31 +1,41 @@
 // The program that loads one module in a new process, and reports its code or its error. `probe.ts` starts it.
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { createRequire, registerHooks } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
+import { Worker } from 'node:worker_threads';
 import { type ImportedFile, type ModuleCode, WRONG_EXPORT } from '../../module-code.js';
 import type { ProbeResult } from '../../modules/probe.js';
-import type { Recorded } from './import-hooks.js';
-import { installHooks } from './install-hooks.js';
 
 const hashOf = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');
 const send = (result: ProbeResult) => process.send!(result);
 
-/** The files that the import hooks have seen, and those that they require. */
+/** Records the files that this process imports from now on, and those that they require. */
 class ImportGraph {
   private readonly imports = new Map<string, Map<string, string>>();
   private readonly sources = new Map<string, NonNullable<ImportedFile['tested']>>();
   private readonly hashes = new Map<string, string>();
   private readonly required = createRequire(import.meta.url).cache;
 
-  constructor(port: MessagePort) {
-    for (let received = receiveMessageOnPort(port); received; received = receiveMessageOnPort(port)) {
-      const { url, ...rest } = received.message as Recorded;
-      if (!url.startsWith('file:')) continue;
-      if ('source' in rest) this.sources.set(url, rest);
-      else this.imports.set(rest.parent, (this.imports.get(rest.parent) ?? new Map()).set(rest.specifier, url));
-    }
+  constructor() {
+    registerHooks({
+      resolve: (specifier, context, next) => {
+        const found = next(specifier, context);
+        if (found.url.startsWith('file:') && !context.conditions.includes('require'))
+          this.imports.getOrInsert(context.parentURL ?? '', new Map()).set(specifier, found.url);
+        return found;
+      },
+      load: (url, context, next) => {
+        const loaded = next(url, context);
+        const { format, source } = loaded;
+        if (url.startsWith('file:') && source && format && /^(module|json)/.test(format))
+          this.sources.set(url, {
+            format,
+            source: typeof source === 'string' ? source : new TextDecoder().decode(source),
+          });
+        return loaded;
+      },
+    });
   }
 
   codeOf(specifier: string): ModuleCode {
@@ -75,8 +85,8 @@ process.on('uncaughtExceptionMonitor', (error: unknown) =>
 );
 // A terminal sends this signal to all processes of a dispatcher that is to reload.
 process.on('SIGHUP', () => {});
-const port = await installHooks('record');
+const graph = new ImportGraph();
 const specifier = pathToFileURL(path).href;
 const loaded = (await import(specifier)) as { default?: unknown };
 if (typeof loaded.default !== 'function') throw new Error(WRONG_EXPORT);
-send({ code: new ImportGraph(port).codeOf(specifier) });
+send({ code: graph.codeOf(specifier) });
