@@ -36,11 +36,12 @@ async def test_a_start_without_an_epoch_beyond_the_stream_gives_a_gap_and_the_ne
         @client.provide(PLAIN + n)
         async def feed():
             await asyncio.sleep(0.01)
-            yield "first"
+            yield 1
 
         async with client.subscribe(PLAIN + n, start=After(60)) as subscription:
-            events = [each async for each in subscription.events() if isinstance(each, Gap | Message)]
-    assert [each.json() if isinstance(each, Message) else "gap" for each in events] == ["gap", "first"]
+            events = (each async for each in subscription.events() if isinstance(each, Gap | Message))
+            assert isinstance(await anext(events), Gap)
+            assert (await anext(events)).json() == 1
 
 
 @in_loop

@@ -138,7 +138,7 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
   await t.test("shows a source's budget and last error", async () => {
     client.subscribe(1002, {}, () => {}).on('waiting', () => {});
     await page.go('#/sources');
-    await page.shows(/Last error: .*500[\s\S]*api\s+http[\s\S]*[1-9]\d* %/);
+    await page.shows(/Last error at [\d:]{8}: .*500[\s\S]*api\s+http[\s\S]*[1-9]\d* %/);
     await page.go('#/');
     await page.shows(/correct the source's options, and test them with trunkline sources --try 1002/);
   });
@@ -147,7 +147,7 @@ test('the console during an incident', requires('chromium', 'axe-core', 'curl'),
     isThrottling = true;
     await page.shows(/rate limited for \d+ s \(began [^)]* ago[\s\S]*run trunkline resume-source 1002/);
     await page.go('#/sources');
-    await page.shows(/api is paused until [\d:]+\s+Last error: the source answered 429/);
+    await page.shows(/api is paused until [\d:]+\s+Last error at [\d:]{8}: the source answered 429/);
     await page.checkLayouts('sources');
     isThrottling = false;
     await page.confirm('Resume');

@@ -220,7 +220,8 @@ export function summedServices(rows: readonly string[]): List<SummedRow> {
       for (const name of [...added, 'waitedMs']) sum[name] = Number(sum[name]) + Number(row[name]);
       sum.errorPercent = errorPercentOf({ errors: Number(sum.recentErrors), requests: Number(sum.recentRequests) });
       sum.latencyMs = latencyOf({ waitedMs: Number(sum.waitedMs), responses: Number(sum.recentResponses) });
-      if (sum.lastError === '' || Number(row.lastErrorAt) > Number(sum.lastErrorAt))
+      const isLater = sum.lastError === '' || Number(row.lastErrorAt) > Number(sum.lastErrorAt);
+      if (row.lastError !== '' && isLater)
         Object.assign(sum, { lastError: row.lastError, lastErrorAt: row.lastErrorAt });
     }
   }
