@@ -23,7 +23,7 @@ export const errorCodes = {
   HANDLER_FAILED: 'the handler threw or rejected',
   COMPLETED: 'the stream completed',
   EXITED: "the provider's command exited",
-  OUTCOME_UNKNOWN: 'the command may or may not have run',
+  OUTCOME_UNKNOWN: 'the command or request may or may not have run',
   NOT_HELD: 'the message is not held by this consumer',
   QUEUE_FULL: 'the queue is full',
   STORE_FULL: 'the disk that holds the store is full',

@@ -2,9 +2,8 @@ import { existsSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Configuration } from '../routing/configuration.js';
-import { buildSources, configuredSources } from '../sources/build.js';
+import { buildSources, configuredSources, mayActOnce } from '../sources/build.js';
 import { sourcesFingerprint } from '../sources/fingerprint.js';
-import { postsOnce } from '../sources/kinds/http.js';
 import { checkAccess } from './access.js';
 import { availableMemory, checkMemoryLimit } from './available-memory.js';
 import { buildConfiguration } from './build.js';
@@ -63,7 +62,7 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const input = document.value as ConfigurationInput;
   const { hidden } = placeholders;
   const served = ownSourceServices(document, placeholders).map((service) => ({
-    retry: postsOnce(service.source) ? false : input.defaults?.retry,
+    retry: mayActOnce(service.source, input.sources) ? undefined : input.defaults?.retry,
     cache: input.defaults?.cache,
     loadWait: input.defaults?.loadWait,
     ...service,

@@ -2,9 +2,8 @@ import { dirname, resolve } from 'node:path';
 import { section } from '../options/containers.js';
 import { isObject } from '../options/json.js';
 import { settings } from '../options/tables/top-level.js';
-import { buildSources } from '../sources/build.js';
+import { buildSources, mayActOnce } from '../sources/build.js';
 import type { SourcesDefinition } from '../sources/definitions.js';
-import { postsOnce } from '../sources/kinds/http.js';
 import { SourceModules } from '../sources/modules/source-modules.js';
 import { checkSources } from '../sources/rules.js';
 import { checkSchema } from './check-schema.js';
@@ -174,8 +173,17 @@ function keepSourceSettings(root: Record<string, unknown>): void {
   root.services = root.services.map((service: unknown) => {
     if (!isObject(service) || service.source === undefined) return { code: 1 };
     const inherited = service.code === undefined ? {} : defaults;
-    const { code, name, params, perUser, keep, source, cache = inherited.cache } = service;
-    const { retry = postsOnce(source) ? undefined : inherited.retry } = service;
-    return { code, name, params, perUser, keep, source, retry, cache };
+    const {
+      code,
+      name,
+      params,
+      perUser,
+      keep,
+      source,
+      cache = inherited.cache,
+      loadWait = inherited.loadWait,
+    } = service;
+    const { retry = mayActOnce(source, root.sources) ? undefined : inherited.retry } = service;
+    return { code, name, params, perUser, keep, source, retry, cache, loadWait };
   });
 }

@@ -1,6 +1,6 @@
 import type { BodySchema } from '../bodies/boundary.js';
 import { section } from '../options/containers.js';
-import type { Dictionary, Path } from '../options/json.js';
+import { asDictionary, type Dictionary, own, type Path } from '../options/json.js';
 import type { Files, Table } from '../options/option.js';
 import { serviceOptions } from '../options/tables/streams.js';
 import {
@@ -10,6 +10,7 @@ import {
   type SourceServiceDefinition,
   type SourcesDefinition,
 } from './definitions.js';
+import { postsOnce } from './kinds/http.js';
 import { kinds } from './kinds/index.js';
 import type { ServiceSourceInput, SourceInput } from './schema.js';
 import { escapeFields } from './template-fields.js';
@@ -37,10 +38,20 @@ export interface Substitutions {
 
 export const kindOf = (given: Dictionary) => kinds.find(({ name }) => given[name] !== undefined)!;
 const read = (options: Table, given: Dictionary, files?: Files) => section('', options).required().read(given, files);
+const accountIn = ({ account }: SourceInput | ServiceSourceInput) => account !== undefined && { account };
 
 /** The default `keep` of a service with a source. A source sends only changes, so late subscribers need a snapshot. */
 export const keepOfSource = (given: ServiceSourceInput): 'last' | 'lastPerKey' =>
   kinds.some(({ service }) => service.hasKeys?.(given)) ? 'lastPerKey' : 'last';
+
+/**
+ * Whether the `source` of a service has a single request that may have an effect, which a module's hook `request` can
+ * give to any. Only the service's own `retry` repeats it.
+ */
+export function mayActOnce(given: unknown, sources: unknown): boolean {
+  const { once, name } = asDictionary(given);
+  return postsOnce(given) || (once === true && 'module' in asDictionary(own(asDictionary(sources), String(name))));
+}
 
 /** Groups the services by their source. A command has the name of its service. */
 export function configuredSources(services: readonly ServiceWithSource[]): ConfiguredSource[] {
@@ -86,7 +97,8 @@ export function buildSources(
 function buildSource(given: SourceInput, files: Files): { definition: SourceDefinition; credentials: string[] } {
   const source = kindOf(given).source!;
   const values = read(source.options, given, files) as never;
-  return { definition: source.build(values) as SourceDefinition, credentials: source.credentials?.(values) ?? [] };
+  const definition = { ...(source.build(values) as SourceDefinition), ...accountIn(given) };
+  return { definition, credentials: source.credentials?.(values) ?? [] };
 }
 
 function buildService(
@@ -98,8 +110,11 @@ function buildService(
   const given = service.source!;
   const kind = kindOf(given.name === undefined ? given : sources[given.name]!);
   const retention = { keep: service.keep ?? keepOfSource(given), maxKept: service.limits?.maxKept };
-  const own = given.name === undefined ? { name: service.name ?? String(code), directory } : { source: given.name };
-  const retry = service.retry !== undefined && { retry: serviceOptions.retry.read(service.retry as boolean) ?? false };
+  const origin = given.name === undefined ? { name: service.name ?? String(code), directory } : { source: given.name };
+  const retry =
+    service.retry !== undefined
+      ? { retry: serviceOptions.retry.read(service.retry as boolean) ?? false }
+      : mayActOnce(given, sources) && { retry: false, ...(!postsOnce(given) && { repeatsReads: true }) };
   const loadWait = given.every === undefined ? serviceOptions.loadWait.read(service.loadWait) : undefined;
   const shared = sources[given.name ?? ''];
   const saveResults = given.every !== undefined && (given.saveResults ?? shared?.saveResults);
@@ -107,7 +122,8 @@ function buildService(
   return {
     kind: kind.name,
     code,
-    ...own,
+    ...origin,
+    ...accountIn(given),
     retention,
     ...retry,
     ...((given.name === undefined ? loadWait !== undefined : loadWait === 0) && { loadWait }),

@@ -47,19 +47,24 @@ const LOGIN_LIMITS = { refreshTokenLifetime: 0, token: 0, expiresIn: 0, send: 0,
 /** Whether the values that streams have may differ from those that the new definitions would select. */
 export function changesValues(previous: Setup, next: Setup): boolean {
   const shapeOf = ({ service, source }: Setup) => {
+    const given = source as Partial<EndpointDefinition> & { open?: unknown; account?: string };
+    const { url, headers = {}, query, oauth, options, tls, module, open, account } = given;
+    // A feed of changes cannot send its values again, so they outlast a rotation.
+    if (account !== undefined && service.loadWait === 0 && !('once' in service))
+      return writeJson([{ ...service, ...TIMING, env: 0 }, url, module, account]);
     // Any of these may name an account.
-    const {
+    const login = oauth && { ...oauth, ...LOGIN_LIMITS };
+    const sent = [
       url,
-      headers = {},
-      query,
-      oauth,
+      Object.entries(headers).sort(),
+      query?.toSorted(),
+      login,
       options,
-      tls,
+      tls?.cert,
       module,
       open,
-    } = source as Partial<EndpointDefinition> & { open?: unknown };
-    const login = oauth && { ...oauth, ...LOGIN_LIMITS };
-    const sent = [url, Object.entries(headers).sort(), query?.toSorted(), login, options, tls?.cert, module, open];
+      account,
+    ];
     return writeJson([{ ...service, ...TIMING }, sent]);
   };
   return shapeOf(previous) !== shapeOf(next);

@@ -1,10 +1,11 @@
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, own, type Path } from '../options/json.js';
-import { singleCode } from '../options/units.js';
+import { parseDuration, singleCode } from '../options/units.js';
+import { keepOfSource } from './build.js';
 import { FILE_OPTIONS } from './kinds/endpoint.js';
 import { kinds } from './kinds/index.js';
 import type { SourceKind } from './kinds/kind.js';
-import { snapshotOptions } from './kinds/selection.js';
+import { declaresTable, snapshotOptions } from './kinds/selection.js';
 import { type Problems, TemplateCheck } from './template-check.js';
 
 const sharedKinds = kinds.filter(({ source }) => source !== undefined);
@@ -39,6 +40,7 @@ export function checkSources(problems: Problems, root: Dictionary, files: FileCh
     if (kind === undefined) continue;
     checkKeys(problems, at, service.source, kind, 'service');
     const source = asDictionary(own(asDictionary(root.sources), String(service.source.name)));
+    checkAccount(problems, at, { loadWait: asDictionary(root.defaults).loadWait, ...service }, source);
     const isPerUser = service.perUser === true;
     const templates = new TemplateCheck(problems, service.params, isPerUser);
     kind.service.check?.(problems, at, service.source, templates, source);
@@ -46,6 +48,27 @@ export function checkSources(problems: Problems, root: Dictionary, files: FileCh
     if (isPerUser && !templates.namesUser && kind.source !== undefined && source.module === undefined)
       problems.warn?.(at, 'no template contains {user}, so every user of this per-user service gets the same data');
   }
+}
+
+/** New credentials delete the rows of a feed of changes for good, which is right only for another account. */
+function checkAccount(problems: Problems, at: Path, service: Dictionary, shared: Dictionary): void {
+  const given = asDictionary(service.source);
+  const { name, every, once, messages = given } = given;
+  if (name !== undefined && 'account' in given) problems.report([...at, 'account'], 'belongs in "sources"', 'key');
+  const { keep = keepOfSource(given), loadWait } = service;
+  const isKeyed = keep === 'lastPerKey' || 'lastPerKey' in asDictionary(keep);
+  if (!isKeyed || parseDuration(loadWait) !== 0 || (every ?? once) || declaresTable(asDictionary(messages))) return;
+  const source = name === undefined ? given : shared;
+  const hasCredentials =
+    ['headers', 'query', 'oauth', 'options', 'open', 'env'].some((key) => key in source) ||
+    'certificateFile' in asDictionary(source.tls) ||
+    /[?@]/.test(String(source.http ?? source.websocket));
+  if (!hasCredentials || 'account' in source) return;
+  const place = name === undefined ? 'here' : `to the source "${name}"`;
+  problems.report(
+    at,
+    `a feed of changes cannot send its rows again after a rotation of its credentials: add "account": "main" ${place}, and change that name if they ever belong to another account`,
+  );
 }
 
 function checkSource(problems: Problems, at: Path, given: Dictionary): SourceKind | undefined {

@@ -11,10 +11,20 @@ type Intersection<Union> = (Union extends unknown ? (each: Union) => void : neve
 
 export const serviceName = { name: nonEmpty('a name from "sources"', 'The HTTP or WebSocket source to use.') };
 
+/** An option of every kind of source. A command has it in the `source` of its service. */
+const account = {
+  account: nonEmpty(
+    'a name',
+    'Your name for the [account](source-reference.md#secrets) to which the credentials belong. New credentials under the same name are a rotation.',
+  ),
+};
+
 /** An entry of `sources`: an HTTP API or a WebSocket feed that services share. docs/source-reference.md describes every key. */
-export type SourceInput = Partial<InputOf<Intersection<SharedKind['source']['options']>>>;
+export type SourceInput = Partial<InputOf<typeof account & Intersection<SharedKind['source']['options']>>>;
 /** The `source` of a service: what to request from an entry of `sources`, or a command to run. */
-export type ServiceSourceInput = Partial<InputOf<typeof serviceName & Intersection<Kind['service']['options']>>>;
+export type ServiceSourceInput = Partial<
+  InputOf<typeof serviceName & typeof account & Intersection<Kind['service']['options']>>
+>;
 
 /** Whether an option is required depends on the kind, so `rules.ts` checks that. */
 const merged = (tables: readonly (Table | undefined)[]): Table =>
@@ -22,8 +32,8 @@ const merged = (tables: readonly (Table | undefined)[]): Table =>
     tables.flatMap((table = {}) => Object.entries(table).map(([key, one]) => [key, one.having({ isRequired: false })])),
   );
 
-const sourceOptions = merged(kinds.map(({ source }) => source?.options));
-const serviceSourceOptions = merged([serviceName, ...kinds.map(({ service }) => service.options)]);
+const sourceOptions = merged([...kinds.map(({ source }) => source?.options), account]);
+const serviceSourceOptions = merged([serviceName, ...kinds.map(({ service }) => service.options), account]);
 
 /** Leaves the conversion to `build.ts`, which knows the kind. */
 const unconverted = <T>(text: string, option: AnyOption) =>

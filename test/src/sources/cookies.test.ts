@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '@trunkline/proto/internal';
-import { WebSocketServer } from 'ws';
+import { type ServerOptions, WebSocketServer } from 'ws';
 import { createContext } from '../../../dispatcher/dist/sources/process/context.js';
 import { CookieJar } from '../../../dispatcher/dist/sources/process/network/cookies.js';
 import { until } from '../support/wait.js';
 import { observe, POLL_INTERVAL, startApi, startSources } from './harness.js';
+import { PATIENCE } from './servers.js';
 import { SimulatedApi } from './simulated-api.js';
 import { TOKEN_URL } from './simulated-clients.js';
 
@@ -54,7 +55,7 @@ for (const post of [undefined, { text: 'é' }]) {
   });
 }
 
-const setting = (...cookies: string[]) => ({ cookies, header: () => null });
+const setting = (...cookies: string[]) => ({ status: 200, cookies, header: () => null });
 
 test('later responses replace, add and delete cookies, whatever their path', () => {
   const jar = new CookieJar(setting('sid=1; Max-Age=1', 'a=1; Path=/', 'b=1; Path=/'), 'http://127.0.0.1/auth/login');
@@ -108,3 +109,91 @@ test('a cookie that changes all the time displaces no other secret', (t) => {
   for (let serial = 0; serial <= 2000; serial++) context.hide!(`cookie-${serial}`, 'api 0');
   assert.equal(context.redact('access-token cookie-2000'), '(hidden) (hidden)');
 });
+
+const DELETION = { 'set-cookie': 'sid=; Max-Age=0' };
+
+/** A site that shows its public data to a request without a valid session, and answers an expired one with `status`. */
+function siteOf(status: number, service: object, extra = '') {
+  const api = new SimulatedApi({ budget: '100/1s', oauth: { url: TOKEN_URL, token: 'set-cookie' } }, service);
+  const site = { api, logins: 0, valid: '', anonymous: 0 };
+  api.answer = ({ path, headers: { cookie = '' } }) => {
+    if (path === '/token') {
+      site.valid = `sid=${++site.logins}`;
+      return { headers: { 'set-cookie': site.valid + extra } };
+    }
+    if (!cookie.includes('sid=')) site.anonymous++;
+    if (cookie.split('; ').includes(site.valid)) return { body: '"private"', headers: { 'set-cookie': 'flash=' } };
+    return { status, body: '"public"', headers: DELETION };
+  };
+  return site;
+}
+
+for (const status of [200, 302, 403, 404]) {
+  test(`a poll logs in again at once when status ${status} deletes the cookie`, async () => {
+    const site = siteOf(status, { every: '10s' }, '\ncsrf=1');
+    const { events } = site.api.subscribe(1);
+    await site.api.run(5);
+    site.valid = 'none';
+    await site.api.run(10);
+    assert.deepEqual([events, site.logins, site.anonymous], [['"private"'], 2, 0]);
+  });
+}
+
+test('a cookie that the first page deletes after every login does not end the session', async () => {
+  const site = siteOf(403, { every: '10s' }, '\nflash=welcome');
+  const { events } = site.api.subscribe(1);
+  await site.api.run(35);
+  assert.deepEqual([events, site.logins], [['"private"'], 1]);
+});
+
+test('no request is sent without a session while logins are paused', async () => {
+  const { api } = siteOf(200, { every: '10s' });
+  api.answer = ({ path }) =>
+    path === '/token' ? { headers: { 'set-cookie': 'sid=1' } } : { body: '"public"', headers: DELETION };
+  const { events } = api.subscribe(1);
+  await api.run(200);
+  assert.match(events.at(-1)!, /deleted a cookie of the session; logins are paused/);
+  assert.ok(events.every((event) => event.startsWith('stale: ')));
+  assert.deepEqual(
+    api.requests.map(({ path }) => path),
+    ['/token', '/1', '/token', '/1'],
+  );
+});
+
+test('a posted call whose answer deletes the cookie is repeated only after a rejection', async () => {
+  for (const [status, posts] of [
+    [200, 1],
+    [500, 1],
+    [403, 2],
+  ] as const) {
+    const { api } = siteOf(status, { post: {}, once: true });
+    const answers = [{ status, body: '1', headers: DELETION }];
+    api.answer = ({ path }) =>
+      path === '/token' ? { headers: { 'set-cookie': 'sid=1' } } : (answers.shift() ?? { body: '2' });
+    api.subscribe(1);
+    await api.run(60);
+    assert.equal(api.timesOf(1).length, posts, `status ${status}`);
+  }
+});
+
+for (const status of [101, 403]) {
+  test(`a WebSocket logs in again when a handshake with status ${status} deletes the cookie`, async (t) => {
+    const api = await startApi(t, (_, response) =>
+      response.writeHead(200, { 'set-cookie': `sid=${api.requests.length}` }).end(),
+    );
+    const cookies: unknown[] = [];
+    const verifyClient: ServerOptions['verifyClient'] = ({ req }, done) =>
+      done(cookies.push(req.headers.cookie) > 1 || status === 101, 403, '', DELETION);
+    new WebSocketServer({ server: api.server, verifyClient })
+      .on('headers', (headers) => cookies.length === 1 && headers.push(`Set-Cookie: ${DELETION['set-cookie']}`))
+      .on('connection', (socket, { headers }) => {
+        t.after(() => socket.terminate());
+        socket.send(headers.cookie === 'sid=2' ? '"private"' : '"public"');
+      });
+    const oauth = { url: api.url, token: 'set-cookie' };
+    const feed = { websocket: api.url.replace('http', 'ws'), dialEvery: '10ms', oauth };
+    const { texts } = observe((await startSources(t, { feed }, [{ code: 1, source: { name: 'feed' } }])).client, 1);
+    await until(() => texts.length > 0, 'a message', PATIENCE);
+    assert.deepEqual([texts, cookies], [['"private"'], ['sid=1', 'sid=2']]);
+  });
+}

@@ -40,8 +40,8 @@ export class FeedSystem {
   private running!: { readonly runner: SourceRunner; readonly connection: Connection };
 
   private constructor(
-    private readonly service: object,
-    private readonly settings: object,
+    private service: object,
+    private settings: object,
   ) {}
 
   /**
@@ -78,6 +78,15 @@ export class FeedSystem {
   async reconnect(): Promise<void> {
     for (const link of [...this.links]) link.cut();
     this.links.clear();
+    await this.advance(30_000);
+  }
+
+  /** Reloads the runner with other options of the service, and of the entries of `sources`. */
+  async reloadRunner(options: object, shared: object): Promise<void> {
+    const entries = { api: { ...sources.api, ...shared }, socket: { ...sources.socket, ...shared } };
+    this.service = { ...this.service, ...options };
+    this.settings = { ...this.settings, sources: entries };
+    this.running.runner.update(configure([this.service], this.settings).sources!);
     await this.advance(30_000);
   }
 

@@ -10,8 +10,10 @@ import { MemoryState } from '../../../dispatcher/dist/sources/process/saved-stat
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
+import { CENTRE, CODE, EDGE } from '../support/topologies.js';
 import { until } from '../support/wait.js';
-import { connectClient, type Observed, observe, startApi, startSources } from './harness.js';
+import { FEEDS, FeedSystem } from './feed-system.js';
+import { connectClient, definitionOf, type Observed, observe, startApi, startSources } from './harness.js';
 import { PATIENCE } from './servers.js';
 
 const accountOf = ({ headers }: IncomingMessage) => JSON.stringify(headers.authorization);
@@ -166,7 +168,7 @@ test('a runner with other credentials leaves nothing of a ring or a feed of chan
     streams.every(({ texts, state }) => state === 'live' && texts.at(-1)?.includes(account));
   const file = join(temporaryFolder(t), 'runner.json');
   const run = (account: string) => {
-    writeFileSync(file, JSON.stringify({ sources: { api: sourceOf(bank.url, account) }, services }));
+    writeFileSync(file, JSON.stringify({ sources: { api: { ...sourceOf(bank.url, account), account } }, services }));
     return trunkline(t, ['sources', '--config', file, '--dispatcher', local.address]);
   };
   const first = run('ada');
@@ -190,3 +192,45 @@ test('a saved event ID is not used with other credentials', () => {
   const restores = [1, 2].map((credentials) => new EventPosition(saved, 'request', '', credentials).restore(false));
   assert.deepEqual(restores, [true, false]);
 });
+
+const CHANGES = {
+  'an event stream': () => ({ ...FEEDS['an event stream'], messages: { key: '/id' } }),
+  'a WebSocket': () => ({ ...FEEDS['a WebSocket'], messages: { key: '/id' } }),
+  'a command': (key: string, account?: string) => ({ command: ['feed'], key: '/id', env: { KEY: key }, account }),
+};
+
+for (const [kind, sourceWith] of Object.entries(CHANGES)) {
+  const settingsOf = (key: string, account?: string) =>
+    [
+      { loadWait: '0s', source: sourceWith(key, account) },
+      { headers: { authorization: key }, account },
+    ] as const;
+
+  for (const [account, keys] of Object.entries({ ada: ['a'], bob: [] })) {
+    test(`the changes of ${kind} are ${keys.length > 0 ? 'kept after a rotation' : 'dropped for another account'}`, async () => {
+      const feed = await FeedSystem.start(...settingsOf('first', 'ada'));
+      const open = () => [CENTRE, EDGE].map((address) => feed.client(address).table(CODE));
+      const tables = open();
+      await feed.advance(5000);
+      await feed.send('{"id":"a"}');
+      await feed.advance(5000);
+      await feed.reloadRunner(...settingsOf('second', account));
+      tables.push(...open());
+      await feed.advance(1000);
+      const states = () => tables.map((table) => [table.reason, ...table.keys()]);
+      assert.deepEqual(states(), Array(4).fill(['', ...keys]));
+      await feed.send('{"id":"b"}');
+      await feed.advance(5000);
+      assert.deepEqual(states(), Array(4).fill(['', ...keys, 'b']));
+    });
+  }
+
+  test(`a table of the changes of ${kind} with credentials requires "account"`, () => {
+    const [service, shared] = settingsOf('first');
+    const sources = {
+      api: { http: 'http://127.0.0.1', budget: '1/1s', ...shared },
+      socket: { websocket: 'ws://127.0.0.1', ...shared },
+    };
+    assert.throws(() => definitionOf({ sources, services: [{ code: 1, ...service }] }), /add "account": "main"/);
+  });
+}

@@ -2,11 +2,15 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { networkError } from '../../../dispatcher/dist/sources/process/network/transport.js';
+import { SourceRunner } from '../../../dispatcher/dist/sources/process/runner.js';
 import { SourceError } from '../../../dispatcher/dist/sources/process/source.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { freePort } from '../support/process-system.js';
+import { CODE } from '../support/topologies.js';
 import { until } from '../support/wait.js';
-import { connectClient, observe, startApi } from './harness.js';
+import { FEEDS, FeedSystem } from './feed-system.js';
+import { connectClient, observe, startApi, startSources } from './harness.js';
+import { moduleProject } from './module-project.js';
 import { PATIENCE } from './servers.js';
 import { type SimulatedAnswer, SimulatedApi } from './simulated-api.js';
 import { settled } from './simulated-clients.js';
@@ -76,7 +80,11 @@ async function startShop(t: TestContext, options: object = {}) {
 
 test('a call that times out fails for good, whatever "defaults" says', async (t) => {
   const { api, client } = await startShop(t, { timeout: '1s' });
-  await assert.rejects(client.request(1, { timeoutMs: PATIENCE }), { message: /no response within/, retryable: false });
+  await assert.rejects(client.request(1, { timeoutMs: PATIENCE }), {
+    code: 'OUTCOME_UNKNOWN',
+    message: /no response within/,
+    retryable: false,
+  });
   assert.equal(api.requests.length, 1);
 });
 
@@ -101,3 +109,76 @@ test('a reload that requests the stream anew does not post again', async (t) => 
   await until(() => seen.end !== undefined, 'the stream has ended', PATIENCE);
   assert.deepEqual([seen.texts, api.requests.length], [[], 1]);
 });
+
+test('a POST that has been carried out ends with OUTCOME_UNKNOWN if its answer is unusable, also at an edge', async (t) => {
+  const api = await startApi(t, ({ url }, response) => {
+    if (url === '/moved') response.writeHead(303, { location: '/missing' }).end();
+    else response.writeHead(url === '/missing' ? 404 : 200).end('{}');
+  });
+  const sources = [
+    { path: '/', body: '/id' },
+    { path: '/moved' },
+    { path: '/moved', stream: 'lines' },
+    { path: '/missing' },
+  ];
+  const services = sources.map((more, at) => ({ code: at + 1, source: { name: 'api', ...ORDER, ...more } }));
+  const { local, client } = await startSources(t, { api: { http: api.url, budget } }, services);
+  const providers = [{ address: local.address, kind: 'dispatcher' }];
+  const edge = await InProcessDaemon.start(t, [{ code: '1-4', providers }]);
+  for (const caller of [client, await connectClient(t, edge.address)]) {
+    const codeOf = ({ code }: { code: number }) =>
+      caller.request(code, { timeoutMs: PATIENCE }).catch((error) => error.code);
+    assert.deepEqual(await Promise.all(services.map(codeOf)), [...Array(3).fill('OUTCOME_UNKNOWN'), 'REFUSED']);
+  }
+});
+
+test("the method that a module's hook sends decides whether a call is repeated", async (t) => {
+  const { write } = await moduleProject(t);
+  const module = write(
+    'soap.mjs',
+    "export default () => ({ request: (r) => r.url.includes('order') ? { method: 'POST', body: '<a/>' } : r });",
+  );
+  const countOf = (path: string) => api.requests.filter(({ url }) => url === path).length;
+  const api = await startApi(t, ({ url }, response) => response.writeHead(countOf(url!) > 1 ? 200 : 504).end('1'));
+  const sources = [
+    { path: '/order' },
+    { path: '/orders', stream: 'lines' },
+    { path: '/price' },
+    { path: '/prices', stream: 'lines' },
+  ];
+  const services = sources.map((more, at) => ({ code: at + 1, source: { name: 'api', once: true, ...more } }));
+  const { client } = await startSources(t, { api: { http: api.url, budget, module } }, services, {
+    defaults: { retry: true },
+  });
+  const outcomeOf = ({ code }: { code: number }) =>
+    client.request(code, { timeoutMs: PATIENCE }).then(
+      (answer) => answer.json(),
+      (error) => error.code,
+    );
+  assert.deepEqual(await Promise.all(services.map(outcomeOf)), ['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', 1, 1]);
+  assert.deepEqual(
+    sources.map(({ path }) => countOf(path)),
+    [1, 1, 2, 2],
+  );
+});
+
+for (const [kind, source] of Object.entries({ ...FEEDS, 'a POST': { name: 'api', path: '/', ...ORDER } })) {
+  test(`${kind} is not started before the runner has read the demand`, async (t) => {
+    const { demanded } = SourceRunner.prototype;
+    const late: (() => void)[] = [];
+    t.mock.method(
+      SourceRunner.prototype,
+      'demanded',
+      function (this: SourceRunner, ...given: Parameters<typeof demanded>) {
+        late.push(() => demanded.apply(this, given));
+      },
+    );
+    const feed = await FeedSystem.start({ source });
+    observe(feed.client(), CODE);
+    await feed.advance(500);
+    assert.equal(feed.starts, 0);
+    for (const deliver of late) deliver();
+    await feed.advance(500);
+    assert.equal(feed.starts, 1);
+  });
+}

@@ -3,7 +3,7 @@ import type { BodySchema } from '../../bodies/boundary.js';
 import { hint } from '../../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, type Path } from '../../options/json.js';
 import type { ContractSchemas } from '../../routing/configuration.js';
-import { postsOnce } from '../../sources/kinds/http.js';
+import { mayActOnce } from '../../sources/build.js';
 import type { JsonDocument, Place } from '../document.js';
 import type { RuleOptions } from '../rules.js';
 import { hasOnlyRelays, isRelay } from '../serves-rules.js';
@@ -135,7 +135,7 @@ export class Contracts {
     const isRelayed = central !== undefined || hasOnlyRelays(providers);
     const supplier = own.source !== undefined ? 'source' : isRelayed ? 'relay' : 'provider';
     checkEnforcedParams(service, supplier, place);
-    const inherited = postsOnce(own.source) ? { ...defaults, retry: undefined } : defaults;
+    const inherited = mayActOnce(own.source, this.root.sources) ? { ...defaults, retry: undefined } : defaults;
     const defined = { name, ...entryOf(service, supplier, inherited), ...(central && { providers: central.list }) };
     const index = this.put(defined, kind, place, (key) => (key === 'providers' ? central!.place : within(place, key)));
     if (kind === 'queue') this.limitAttempts(index);

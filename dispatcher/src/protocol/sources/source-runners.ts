@@ -377,6 +377,7 @@ export class SourceRunners implements TimerOwner {
   private route({ peer: { provider }, candidacies }: Runner): void {
     if (provider === undefined) return;
     const { registry } = this;
+    provider.demand = this.demand;
     const before = provider.standbyCodes;
     const standby = new Set([...candidacies.values()].flatMap((each) => (each.isServing ? [] : each.reported.codes)));
     const resumed = [...(before ?? [])].filter((code) => !standby.has(code));

@@ -1,8 +1,10 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { SourceDefinition } from '../definitions.js';
 import type { CommandServiceDefinition } from '../kinds/command.js';
 
-function credentialsOf(definition: SourceDefinition | CommandServiceDefinition): unknown {
+type Definition = SourceDefinition | CommandServiceDefinition;
+
+function credentialsOf(definition: Definition): unknown {
   if (definition.kind === 'command') return Object.entries(definition.env ?? {}).sort();
   const { url, headers, oauth, options, tls } = definition;
   const identifying = Object.entries(headers).filter(([name]) => !/^(accept|content-type$|user-agent$)/.test(name));
@@ -11,12 +13,13 @@ function credentialsOf(definition: SourceDefinition | CommandServiceDefinition):
   return [url, identifying.sort(), query, oauth, options, tls?.cert, login];
 }
 
+const hashOf = (value: unknown) => hash('sha256', JSON.stringify(value), 'buffer').readUInt32BE() || 1;
+
 /** Returns a short fingerprint, never 0, of the options by which a server may tell one account from another. */
-export function fingerprintOf(definition: SourceDefinition | CommandServiceDefinition): number {
-  return (
-    createHash('sha256')
-      .update(JSON.stringify(credentialsOf(definition)))
-      .digest()
-      .readUInt32BE() || 1
-  );
+export const fingerprintOf = (definition: Definition): number => hashOf(credentialsOf(definition));
+
+/** Like `fingerprintOf`, but unchanged by a rotation if the source declares its `account`. */
+export function accountOf(definition: Definition & { readonly url?: string; readonly account?: string }): number {
+  const { url, account } = definition;
+  return account === undefined ? fingerprintOf(definition) : hashOf([url, account]);
 }

@@ -35,8 +35,6 @@ export interface Verdict {
   readonly hasNewToken?: boolean;
   /** Whether no connection could be opened, which affects all requests alike. */
   readonly isUnreachable?: boolean;
-  /** Whether the source has carried out an earlier step of the request, such as the POST before a redirect. */
-  readonly hasActed?: boolean;
 }
 
 const NO_HEADERS: Header = () => null;

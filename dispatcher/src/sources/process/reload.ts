@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { bodyIdOf, TrunklineError } from '@trunkline/proto/internal';
 import type { SourceServiceDefinition } from '../definitions.js';
 import { selectsItems } from '../kinds/command.js';
+import { isUnrepeatable } from './failures.js';
 import type { SharedSource } from './kinds.js';
 import type { Outlet } from './outlet.js';
 import type { Leave } from './source.js';
@@ -30,8 +31,8 @@ export function canMove(previous: SourceServiceDefinition, next: SourceServiceDe
 }
 
 /** Whether the stream is a request with `once` that another source cannot repeat or continue. */
-export const isUnrepeatable = (service: SourceServiceDefinition, outlet: Outlet): boolean =>
-  isOnce(service) && (service.retry === false || outlet.hasDelivered);
+export const cannotMove = (service: SourceServiceDefinition, outlet: Outlet): boolean =>
+  isUnrepeatable(service) || outlet.isUnrepeatable || (isOnce(service) && outlet.hasDelivered);
 
 export const INTERRUPTED = 'a reload has changed the source of the request';
 
@@ -41,7 +42,7 @@ export const bodyIdFor = (service: SourceServiceDefinition): number =>
 
 /** Attaches a stream to its new source. Returns undefined if that has ended the stream. */
 export function rejoin(source: SharedSource, service: SourceServiceDefinition, outlet: Outlet): Leave | undefined {
-  if (isUnrepeatable(service, outlet)) {
+  if (cannotMove(service, outlet)) {
     outlet.fail(INTERRUPTED);
     return undefined;
   }

@@ -1,18 +1,18 @@
 import { isDeepStrictEqual } from 'node:util';
-import { decodeParams, type Log, payload, TrunklineError } from '@trunkline/proto/internal';
+import { decodeParams, type Log, onAbort, payload, TrunklineError } from '@trunkline/proto/internal';
 import type { Provided, Provider, Subscription } from '@trunkline/publisher';
 import { askForDeclaration, declarationOf, markAsCall, withBodyId } from '@trunkline/publisher/internal';
 import { changesValues } from '../changed-values.js';
 import type { SourceDefinition, SourceServiceDefinition, SourcesDefinition } from '../definitions.js';
 import { createContext } from './context.js';
-import { fingerprintOf } from './credentials.js';
+import { accountOf, fingerprintOf } from './credentials.js';
 import { Dispatchers, type Reporter, type Stake } from './dispatchers.js';
 import { Health, provesRoute } from './health.js';
 import { type AnySource, openSource, type SharedSource } from './kinds.js';
 import { RefreshTokens } from './network/refresh-token.js';
 import { Outlet } from './outlet.js';
 import { Grants, type Standing } from './permit.js';
-import { adoptCaching, bodyIdFor, canMove, INTERRUPTED, isOnce, isUnrepeatable, rejoin } from './reload.js';
+import { adoptCaching, bodyIdFor, canMove, cannotMove, INTERRUPTED, isOnce, rejoin } from './reload.js';
 import { ResultRecord } from './result-record.js';
 import { RotationGuard } from './rotation-guard.js';
 import { SavedBudget } from './saved-budget.js';
@@ -81,7 +81,7 @@ export class SourceRunner implements Reporter {
   private definition: SourcesDefinition = { sources: {}, services: [], secrets: [] };
   private shared = new Map<string, Shared>();
   private readonly services = new Map<number, Served>();
-  private readonly outlets = new WeakMap<Subscription, Outlet>();
+  private readonly onDemand = new WeakMap<Subscription, (demand: payload.Demand) => void>();
   private readonly closing = new Set<Promise<void>>();
 
   constructor(
@@ -159,7 +159,7 @@ export class SourceRunner implements Reporter {
     if (!isDeepStrictEqual(old?.definition, definition)) {
       const known = [...this.stakes.values()].flatMap((each) => each.saved.records);
       if (saved.bind(name, definition, known)) permit.suspend();
-      Object.assign(tenure, { health: new Health(), credentials: fingerprintOf(definition) });
+      Object.assign(tenure, { health: new Health(), credentials: accountOf(definition) });
     } else if (!afresh) return old!;
     if (!afresh && old?.definition.kind === definition.kind && old.source.renew?.(definition as never)) {
       return Object.assign(old, { definition });
@@ -181,7 +181,7 @@ export class SourceRunner implements Reporter {
     const statistics = new SourceStatistics(definition.name, context);
     const tenure = this.tenureOf(id, definition.name);
     const { grants: permit, saved, results } = tenure;
-    tenure.credentials = fingerprintOf(definition);
+    tenure.credentials = accountOf(definition);
     const source = openSource(definition, { context, statistics, permit, saved, results });
     return { id, definition, statistics, source };
   }
@@ -280,7 +280,7 @@ export class SourceRunner implements Reporter {
       isOutdated && fingerprintOf(running.definition) !== fingerprintOf(served.running.definition);
     const mayFinish = hasNewCredentials && shared !== undefined && isDeepStrictEqual(previous, definition);
     for (const [outlet, leave] of [...outlets]) {
-      if (mayFinish && isUnrepeatable(definition, outlet) && !outlet.isStale) {
+      if (mayFinish && cannotMove(definition, outlet) && !outlet.isStale) {
         outlets.set(outlet, this.letFinish(running as Shared, outlet, leave));
         continue;
       }
@@ -303,12 +303,8 @@ export class SourceRunner implements Reporter {
   private letFinish({ definition, finishing }: Shared, outlet: Outlet, leave: Leave): Leave {
     const limit = new Timeout(this.context.timers, () => outlet.hasDelivered || outlet.fail(INTERRUPTED));
     limit.start(definition.timeout);
-    let finish = () => {};
-    finishing.push(
-      new Promise((resolve) => {
-        finish = resolve;
-      }),
-    );
+    const { promise, resolve: finish } = Promise.withResolvers<void>();
+    finishing.push(promise);
     return () => {
       limit.stop();
       leave();
@@ -318,7 +314,7 @@ export class SourceRunner implements Reporter {
 
   private withdraw({ definition, provided, running, outlets }: Served): void {
     // The dispatcher takes a withdrawn request for one that has not started, and sends it again.
-    for (const outlet of [...outlets.keys()]) if (isUnrepeatable(definition, outlet)) outlet.fail(INTERRUPTED);
+    for (const outlet of [...outlets.keys()]) if (cannotMove(definition, outlet)) outlet.fail(INTERRUPTED);
     this.services.delete(definition.code);
     void provided?.withdraw();
     if (!('source' in definition)) this.closeSource(running);
@@ -341,26 +337,34 @@ export class SourceRunner implements Reporter {
     void closed.then(() => this.closing.delete(closed));
   }
 
-  private open({ definition, running, outlets }: Served, subscription: Subscription): Leave | Promise<Leave> {
+  private async open(served: Served, subscription: Subscription): Promise<Leave | undefined> {
+    const first = Promise.withResolvers<void>();
+    const demands: payload.Demand[] = [];
+    this.onDemand.set(subscription, (demand) => first.resolve(void demands.push(demand)));
+    // The demand states whether the request has been sent before, so the source must not be contacted without it.
+    const unlisten = onAbort(subscription.signal, () => first.resolve());
+    await first.promise.finally(unlisten);
+    const { definition, running, outlets } = served;
+    if (subscription.over || this.services.get(definition.code) !== served) return undefined;
     checkPerUser(definition, subscription);
     const outlet = new Outlet(subscription, definition, running.statistics);
-    this.outlets.set(subscription, outlet);
-    const attached = (leave: Leave): Leave => {
-      outlets.set(outlet, leave);
-      // A reload may have moved the stream to another source since.
-      return () => {
-        outlet.reportAnswer();
-        outlet.onDeserted?.(true);
-        outlets.get(outlet)?.();
-        outlets.delete(outlet);
-      };
-    };
+    this.onDemand.set(subscription, (demand) => outlet.setDemand(demand));
+    for (const demand of demands) outlet.setDemand(demand);
+    if (subscription.over) return undefined;
     const joined = running.source.join(definition, outlet);
-    return typeof joined === 'function' ? attached(joined) : joined.then(attached);
+    outlets.set(outlet, typeof joined === 'function' ? joined : await joined);
+    if (!subscription.over) outlet.onDemand();
+    // A reload may have moved the stream to another source since.
+    return () => {
+      outlet.reportAnswer();
+      outlet.onDeserted?.(true);
+      outlets.get(outlet)?.();
+      outlets.delete(outlet);
+    };
   }
 
   demanded(subscription: Subscription, demand: payload.Demand): void {
-    this.outlets.get(subscription)?.setDemand(demand);
+    this.onDemand.get(subscription)?.(demand);
   }
 
   report(): Pick<payload.SourceReport, 'sources' | 'claims'> {

@@ -1,5 +1,5 @@
 import type { Verdict } from '../error-rules.js';
-import { type Repeatable, reactionTo, verdictOf } from '../failures.js';
+import { type Effect, type Repeatable, reactionTo, verdictOf } from '../failures.js';
 import type { Outlet } from '../outlet.js';
 import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { RENEWING, Renewal } from './renewal.js';
@@ -28,8 +28,7 @@ export interface FeedOutput {
 
 /** What one kind of feed adds: an HTTP response or a running command. */
 export interface FeedReader {
-  /** Whether the upstream has carried out a POST and redirected it, so that another connection would repeat it. */
-  readonly hasActed?: boolean;
+  readonly effect?: Effect;
   /** Opens a connection and reads it to its end. Resolves with undefined if the upstream has ended it without an error. */
   read(signal: AbortSignal): Promise<Verdict | undefined>;
   /** Returns the delay after a number of consecutive failures, in ms. */
@@ -116,7 +115,6 @@ export class Feed {
     if (!isResumed) output.restart();
     // The gap goes first, so that a value from before the outage is never live.
     if (hasMissed && !isResumed) output.gap();
-    else if (!isResumed) for (const outlet of output.outlets) outlet.isTakenForNew = true;
     output.setProblem(undefined);
   }
 
@@ -199,8 +197,7 @@ export class Feed {
     // Many servers end a response after a fixed time, and expect the client to reconnect.
     const reason = verdict === undefined && isStable ? statistics.reason(problem) : statistics.failed(problem);
     const isProven = this.hasWorked || output.outlets.some(({ isResumed }) => isResumed);
-    const hasActed = this.reader.hasActed === true;
-    const reaction = verdict === undefined ? 'retry' : reactionTo({ ...verdict, hasActed }, isProven, service);
+    const reaction = verdict === undefined ? 'retry' : reactionTo(verdict, isProven, service, this.reader.effect);
     for (const outlet of output.outlets) {
       if (reaction === 'refuse') outlet.refuse(reason);
       // An answer cannot continue in a second response.

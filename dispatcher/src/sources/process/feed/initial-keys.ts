@@ -83,6 +83,13 @@ export class InitialKeys {
     this.progress = { missing: this.missing.size, rows: this.rows };
   }
 
+  /** Withdraws what `expect` has added. The deadline starts again, because it may have passed while keys were missing. */
+  forgetExpected(): void {
+    this.hasUnknownKeys = false;
+    this.missing.clear();
+    if (!this.deadline.active) this.deadline.start(FIRST_WITHIN);
+  }
+
   /** A deletion of a key that has not been sent extends the wait, because a feed may replay these before its rows. */
   add(key: string, isRemoval = false): void {
     const { seen, missing, progress } = this;

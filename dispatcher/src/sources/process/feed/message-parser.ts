@@ -26,7 +26,6 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   const events: StreamMessage[] = [];
   const decoder = new TextDecoder();
   let hasUnknownField = false;
-  let endsWithCr = false;
   const parser = createParser({
     maxBufferSize: maxBytes,
     onEvent: ({ data, event, id }) => events.push({ data: Buffer.from(data), event, id }),
@@ -39,19 +38,15 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   return {
     push(chunk) {
       parser.feed(decoder.decode(chunk, { stream: true }));
-      if (chunk.length > 0) endsWithCr = chunk.at(-1) === 0x0d;
       return events.splice(0);
     },
     end() {
-      // The parser holds back a last CR, because a line feed may follow.
-      if (endsWithCr) parser.feed('\n');
-      const complete = events.splice(0);
       // An empty event takes up whatever the parser still holds.
       hasUnknownField = false;
       parser.feed('data:\n\n');
       if (hasUnknownField || events.some(({ data, event }) => data.length > 0 || event !== undefined))
         throw new SourceError('the response ended inside an event');
-      return complete;
+      return [];
     },
   };
 }

@@ -94,7 +94,7 @@ export class TopicState {
     this.outlets.add(outlet);
     outlet.load.begin();
     if (this.isTable || outlet.isTable) this.becomeTable();
-    // The dispatcher reports after the request whether the stream has had data from another runner.
+    // In a cluster, a later demand can report that the stream has had data from another runner.
     outlet.onDemand = () => {
       if (this.phase !== 'complete' && !outlet.hasDelivered && !this.holdIfNeeded(outlet)) this.report(outlet);
     };
@@ -110,7 +110,11 @@ export class TopicState {
 
   remove(outlet: Outlet): void {
     this.outlets.delete(outlet);
-    this.held.delete(outlet);
+    if (this.held.delete(outlet) && this.initialKeys !== undefined) {
+      // The other streams must not wait for the keys that only this one has had.
+      this.initialKeys.forgetExpected();
+      for (const { keys } of this.held) this.initialKeys.expect(keys);
+    }
     outlet.onDemand = () => {};
   }
 

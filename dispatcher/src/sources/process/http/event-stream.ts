@@ -1,9 +1,10 @@
 import { writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { declaresTable } from '../../kinds/selection.js';
-import { fingerprintOf } from '../credentials.js';
+import { accountOf } from '../credentials.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
+import { type Effect, effectAfter } from '../failures.js';
 import { Feed, type FeedReader } from '../feed/feed.js';
 import { HookFailures } from '../feed/hook-failures.js';
 import { isKeepalive } from '../feed/housekeeping.js';
@@ -45,7 +46,7 @@ export class EventStream implements FeedReader {
   readonly topics: Topics;
   readonly feed: Feed;
   readonly position: EventPosition;
-  hasActed = false;
+  effect: Effect = 'none';
   private readonly service: HttpServiceDefinition;
   private readonly selector: Selector;
   private readonly hookFailures: HookFailures;
@@ -89,7 +90,7 @@ export class EventStream implements FeedReader {
       isSaved ? client.saved : undefined,
       request,
       writeJson(service.messages),
-      fingerprintOf(definition),
+      accountOf(definition),
     );
     this.origin = mayRestore ? 'unread' : 'own';
     this.valueWait = new Timeout(context.timers, () => this.fetchValues());
@@ -148,6 +149,7 @@ export class EventStream implements FeedReader {
         client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
       );
       client.statistics.requests++;
+      this.effect = effectAfter(this.effect, request);
       // Some servers send their headers only with the first message.
       feed.expectData(client.definition.timeout);
       const response = await client.open(request, signal);
@@ -160,14 +162,14 @@ export class EventStream implements FeedReader {
       if (address === start) first = request;
       const verdict = client.judge(first!, response, body && parseDocument(body), reading, service);
       // A POST that was redirected may have had its effect.
-      if (verdict.hasNewToken && !hasRepeated && (address === start || start.body === undefined)) {
+      if (verdict.hasNewToken && !hasRepeated && (address === start || this.effect === 'none')) {
         hasRepeated = true;
         address = start;
         continue;
       }
       if (verdict.action !== 'accept') return { ...verdict, topic: undefined };
       const redirect = redirectOf(response, address, count, client);
-      this.hasActed ||= redirect !== undefined && redirect.body !== address.body;
+      if (redirect !== undefined && status < 307 && this.effect === 'possible') this.effect = 'done';
       if (redirect !== undefined) address = redirect;
       else if (body !== undefined) return { action: 'retry', problem: `the source answered ${status}` };
       else if (obstacle === undefined) return { ...response, request, url: address.url, hooks };

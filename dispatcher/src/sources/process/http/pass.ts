@@ -1,7 +1,7 @@
 import type { HttpServiceDefinition } from '../../kinds/http.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
-import { verdictOf } from '../failures.js';
+import { type Effect, effectAfter, verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
 import type { Response } from '../network/client.js';
 import { ReusedConnectionClosed, type SourceRequest } from '../network/transport.js';
@@ -28,6 +28,7 @@ interface Decoded {
 /** The requests that fetch one complete response: its redirects and its pages. */
 export class HttpPass implements Pass {
   minInterval = 0;
+  effect: Effect = 'none';
   private readonly controller = new AbortController();
   private readonly list: PageList;
   /** The next request. Undefined once the pass is complete. */
@@ -70,10 +71,6 @@ export class HttpPass implements Pass {
     return this.pages.length > 0 && !this.list.isBroken;
   }
 
-  get hasActed(): boolean {
-    return this.target.service.post !== undefined && (this.pages.length > 0 || this.address?.body === undefined);
-  }
-
   abort(): void {
     this.controller.abort();
   }
@@ -103,6 +100,7 @@ export class HttpPass implements Pass {
     const request = await client.beforeSending(
       client.inTime('the request was not ready', () => client.prepare(given, hooks), this.controller.signal),
     );
+    this.effect = effectAfter(this.effect, request);
     const response = await this.exchange(request);
     if (response === undefined) return undefined;
     const { status, body } = response;
@@ -164,6 +162,7 @@ export class HttpPass implements Pass {
   private finishPage({ header }: Response): void {
     const interval = header('x-poll-interval') ?? '';
     if (/^\d{1,6}$/.test(interval)) this.minInterval = Number(interval) * 1000;
+    if (this.effect === 'possible') this.effect = 'done';
     this.redirects = 0;
     this.hasRepeated = false;
     this.address = this.list.advance();
@@ -176,6 +175,7 @@ export class HttpPass implements Pass {
   private followRedirect(address: Address, response: Response): boolean {
     const redirect = redirectOf(response, address, this.redirects, this.client);
     if (redirect === undefined) return false;
+    if (this.effect === 'possible' && response.status < 307) this.effect = 'done';
     this.address = redirect;
     this.redirects++;
     return true;
@@ -183,9 +183,8 @@ export class HttpPass implements Pass {
 
   /** The destination may be the login page, which rejects a new token too. A call that was posted may have had its effect. */
   private undoRedirects(): void {
-    const { address } = this.beforeRedirects!;
-    if (this.target.service.once && address.body !== undefined) return;
-    this.address = address;
+    if (this.target.service.once && this.effect !== 'none') return;
+    this.address = this.beforeRedirects!.address;
     this.redirects = 0;
   }
 

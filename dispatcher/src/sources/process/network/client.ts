@@ -8,6 +8,7 @@ import type { Budget } from '../budget.js';
 import { BudgetQueue } from '../budget-queue.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import { ErrorRules, type Verdict } from '../error-rules.js';
+import { isUnrepeatable, type Repeatable } from '../failures.js';
 import { Hooks } from '../hooks.js';
 import { type Permit, UNLIMITED } from '../permit.js';
 import type { Header } from '../rate-limit.js';
@@ -16,7 +17,7 @@ import { type SourceContext, SourceError, type SourceStatistics, Timeout, withTi
 import { Agents } from './agent.js';
 import { CookieJar } from './cookies.js';
 import { addToken } from './login.js';
-import { OAuth, type Requester } from './oauth.js';
+import { OAuth, type Requester, SESSION_ENDED } from './oauth.js';
 import { type AccessToken, RefreshTokens } from './refresh-token.js';
 import {
   networkError,
@@ -50,7 +51,7 @@ export interface Response {
 }
 
 /** The part of a service that affects how its responses are judged. */
-export interface OwnRules {
+export interface OwnRules extends Repeatable {
   readonly errors?: readonly ErrorRule[] | undefined;
 }
 
@@ -138,9 +139,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
 
   private rulesOf(service: OwnRules | undefined): ErrorRules {
     if (service?.errors === undefined) return this.errors;
-    const rules = this.combined.get(service) ?? this.createRules(service.errors);
-    this.combined.set(service, rules);
-    return rules;
+    return this.combined.getOrInsertComputed(service, () => this.createRules(service.errors));
   }
 
   hasRules({ errors }: OwnRules): boolean {
@@ -273,7 +272,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     reading: Reading = 'readable',
     service?: OwnRules,
   ): Verdict {
-    const verdict = this.rulesOf(service).ofResponse(status, header, document);
+    let verdict = this.rulesOf(service).ofResponse(status, header, document);
     this.statistics.answered(status);
     const wasPaused = this.budget.pause > 0;
     this.queue.obey(verdict, status);
@@ -282,7 +281,15 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       this.context.log.info(fields, 'source pauses, as a successful response has asked');
     }
     const token = this.tokens.get(headers);
-    const hasNewToken = token !== undefined && this.judgeToken(token, status, verdict, reading);
+    let hasNewToken: boolean;
+    if (this.oauth?.hasEnded(token)) {
+      // Only a rejection shows that the request has had no effect.
+      const isRejection = status === 401 || status === 403 || verdict.rejectsToken === true;
+      hasNewToken = this.oauth.rejected(token!, 'response') && (isRejection || !isUnrepeatable(service));
+      // The response may be the one for a visitor, so it is neither data nor a refusal.
+      if (verdict.action !== 'retry' && verdict.action !== 'pause')
+        verdict = { action: 'retry', problem: SESSION_ENDED, pause: verdict.pause };
+    } else hasNewToken = token !== undefined && this.judgeToken(token, status, verdict, reading);
     const problem = verdict.problem && (this.oauth?.explain(verdict.problem) ?? verdict.problem);
     return { ...verdict, status, hasNewToken, problem };
   }
@@ -303,8 +310,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return this.oauth === undefined ? problem : `${problem}; ${LOGIN_PAGE}`;
   }
 
-  /** Notes a successful WebSocket handshake, so that the next rejection of a token counts as its expiry. */
-  upgraded(): void {
+  /**
+   * Notes a successful WebSocket handshake, so that the next rejection of a token counts as its expiry.
+   * @throws SourceError if the handshake has ended the session.
+   */
+  upgraded({ headers }: SourceRequest): void {
+    if (this.oauth?.hasEnded(this.tokens.get(headers))) throw new SourceError(SESSION_ENDED);
     this.oauth?.accepted();
   }
 
@@ -342,9 +353,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   /** Applies the cookies of a response to the session with which its request was prepared. */
-  keepCookies({ url, headers }: SourceRequest, response: Pick<OpenResponse, 'cookies' | 'header'>): void {
+  keepCookies({ url, headers }: SourceRequest, response: Omit<OpenResponse, 'chunks'>): void {
     const jar = this.tokens.get(headers)?.value;
-    if (response.cookies === undefined || !(jar instanceof CookieJar)) return;
+    if (!(jar instanceof CookieJar)) return;
     jar.update(response, url, this.context.clock.now());
     for (const [index, secret] of jar.secrets.entries())
       this.context.hide?.(secret, `${this.statistics.name} ${index}`);

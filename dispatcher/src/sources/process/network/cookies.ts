@@ -44,15 +44,28 @@ export class CookieJar {
   /** The lifetimes of the login's cookies, in ms. They decide when the session ends, so these cookies never expire. */
   readonly lifetimes: readonly number[];
   private readonly cookies = new Map<string, Cookie & { readonly expiresAt: number }>();
+  /** The names of the login's cookies, any of which may be the session's. */
+  private required: readonly string[];
+  private isFresh = true;
 
   constructor(login: CookieResponse, url: string) {
     this.store(changesIn(login, url), Number.POSITIVE_INFINITY);
     this.lifetimes = [...this.cookies.values()].map(({ lifetime }) => lifetime);
+    this.required = [...this.cookies.keys()];
   }
 
   /** Applies the cookies of a later response. */
-  update(response: CookieResponse, url: string, now: number): void {
+  update(response: CookieResponse & { readonly status: number }, url: string, now: number): void {
     this.store(changesIn(response, url), now);
+    // A cookie for a one-time message is deleted by the first page after every login, so another login would not help.
+    const remaining = this.required.filter((name) => this.cookies.has(name));
+    if (this.isFresh && response.status < 400 && remaining.length > 0) this.required = remaining;
+    this.isFresh = false;
+  }
+
+  /** Whether a cookie of the login has been deleted, or its replacement has expired. */
+  hasEnded(now: number): boolean {
+    return this.required.some((name) => (this.cookies.get(name)?.expiresAt ?? now) <= now);
   }
 
   /** Returns the value of the Cookie header. */

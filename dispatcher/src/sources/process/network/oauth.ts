@@ -6,6 +6,7 @@ import { requestedPause } from '../rate-limit.js';
 import { Withheld } from '../rotation-guard.js';
 import { backoff, type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
 import { assertionFields, lacksSubject } from './assertion.js';
+import { CookieJar } from './cookies.js';
 import { describeRefusal, lifetimeOf, readToken, refusalWaitOf, secretsOf } from './login.js';
 import type { AccessToken, Holder, RefreshToken } from './refresh-token.js';
 import { requestToken, type TokenAnswer } from './token-endpoint.js';
@@ -26,6 +27,8 @@ const MAX_FORBIDDEN = 3;
 const PROVEN_AFTER = 60_000;
 /** The fields in which servers state the lifetime of a refresh token, in seconds. RFC 6749 defines none. */
 const LIFETIME_FIELDS = ['refresh_token_expires_in', 'refresh_expires_in', 'x_refresh_token_expires_in'];
+
+export const SESSION_ENDED = 'the source has deleted a cookie of the session';
 
 const SHORT_SESSIONS =
   'two sessions in a row were rejected within a minute, as after a wrong password; if sessions are that short, set "oauth.expiresIn"';
@@ -99,6 +102,7 @@ export class OAuth {
 
   /** Starts a renewal if one is due. Returns the token if a request need not wait for that. */
   current(requester: Requester): AccessToken | undefined {
+    if (this.hasEnded(this.token)) this.rejected(this.token!, 'response');
     const { token, isRejected } = this;
     const now = this.context.clock.now();
     if ((token === undefined || isRejected || now >= token.renewAt) && this.mayRenew) void this.startRenewal(requester);
@@ -115,6 +119,11 @@ export class OAuth {
     const hasLapsed = age > lifetime && this.failure !== undefined;
     if (lifetime === Infinity || age < lifetime / 2 || hasLapsed) return;
     void this.startRenewal(requester).then(() => this.failure && this.statistics.failed(this.failure.message));
+  }
+
+  /** Whether a session has lost a cookie. Many sites answer a request without it with their public data. */
+  hasEnded(token: AccessToken | undefined): boolean {
+    return token?.value instanceof CookieJar && token.value.hasEnded(this.context.clock.now());
   }
 
   private get isRejected(): boolean {
@@ -150,14 +159,13 @@ export class OAuth {
     const isSpent =
       this.isRejected &&
       this.rejection !== 'undecoded' &&
-      failure !== undefined &&
-      (failure.cause instanceof Withheld || refusalWaitOf(this.definition) > 0);
-    if (token !== undefined && !isSpent && (failure === undefined || this.context.clock.now() < token.expiresAt))
-      return token;
+      (failure?.cause instanceof Withheld || refusalWaitOf(this.definition) > 0);
+    const isUsable = token !== undefined && !this.hasEnded(token);
+    if (isUsable && (failure === undefined || (!isSpent && this.context.clock.now() < token.expiresAt))) return token;
     // No other runner would get a token either.
     if (failure?.cause instanceof Refusal) this.statistics.answered(failure.cause.status);
     else if (failure?.cause instanceof Withheld) this.statistics.answered();
-    throw failure;
+    throw failure ?? new SourceError(this.withWait(SESSION_ENDED), true);
   }
 
   accepted(): void {

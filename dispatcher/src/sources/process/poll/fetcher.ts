@@ -4,7 +4,7 @@ import type { Retention } from '../../kinds/kind.js';
 import type { BudgetQueue } from '../budget-queue.js';
 import { Document, parseDocument } from '../document.js';
 import type { Verdict } from '../error-rules.js';
-import type { Repeatable } from '../failures.js';
+import type { Effect, Repeatable } from '../failures.js';
 import type { Hooks } from '../hooks.js';
 import { TEXT } from '../outlet.js';
 import type { Selection } from '../selector.js';
@@ -49,8 +49,7 @@ export interface Pass {
   readonly isComplete: boolean;
   /** Whether the step that has failed asks for a later page, and can be sent again. */
   readonly canRepeat: boolean;
-  /** Whether the upstream has carried out a POST, so that starting over would repeat it. */
-  readonly hasActed?: boolean;
+  readonly effect?: Effect;
   /** The interval that the upstream asks for, in ms. */
   readonly minInterval: number;
   /** Sends the next request. Returns a verdict if it has failed. Never rejects. */

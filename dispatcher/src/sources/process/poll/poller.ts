@@ -2,7 +2,7 @@ import type { payload } from '@trunkline/proto/internal';
 import { isShared } from '@trunkline/publisher/internal';
 import type { Spender } from '../budget-queue.js';
 import type { Verdict } from '../error-rules.js';
-import { reactionTo } from '../failures.js';
+import { type Effect, reactionTo } from '../failures.js';
 import type { Outlet } from '../outlet.js';
 import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
 import { Triage } from '../triage.js';
@@ -153,7 +153,7 @@ export class Poller<Service extends PolledService> implements Spender {
     this.triage.join(poll, outlet);
     this.regroup(poll);
     this.schedule(poll);
-    // The dispatcher reports the history of a stream only after its request.
+    // The history of a stream that comes from another node follows its first demand.
     if (poll.doubt !== undefined) poll.due.start(0);
     return () => this.leave(poll, reader);
   }
@@ -460,11 +460,10 @@ export class Poller<Service extends PolledService> implements Spender {
         poll.pass = undefined;
         poll.due.stop();
       }
-      const failure = verdict && { ...verdict, hasActed: pass.hasActed === true };
-      if (failure === undefined) this.succeeded(polls, job);
-      else if (this.starved.has(pass) && pass.canRepeat && failure.action === 'retry')
-        this.saveUp(polls, pass, failure);
-      else this.rejected(polls, failure);
+      if (verdict === undefined) this.succeeded(polls, job);
+      else if (this.starved.has(pass) && pass.canRepeat && verdict.action === 'retry')
+        this.saveUp(polls, pass, verdict);
+      else this.rejected(polls, verdict, pass.effect);
       for (const poll of polls) if (this.table.has(poll)) this.schedule(poll);
     }
     if (verdict === undefined) this.fetcher.queue.budget.succeeded();
@@ -486,7 +485,10 @@ export class Poller<Service extends PolledService> implements Spender {
    */
   private repeatPage(job: Job, verdict: Verdict): boolean {
     const { statistics, context } = this.fetcher;
-    if (!job.pass.canRepeat || reactionTo(verdict, true, job.polls[0]!.target.service) !== 'retry') return false;
+    // The effect of the earlier pages is not repeated.
+    const effect = job.pass.effect === 'none' ? 'none' : 'possible';
+    if (!job.pass.canRepeat || reactionTo(verdict, true, job.polls[0]!.target.service, effect) !== 'retry')
+      return false;
     if (verdict.status !== 429 && ++job.repeats > PAGE_REPEATS) return false;
     statistics.failed(verdict.problem);
     this.watch(job);
@@ -540,15 +542,15 @@ export class Poller<Service extends PolledService> implements Spender {
   }
 
   /** Lets the bucket fill before a list starts over, because its cursor may have expired while a page was waiting. */
-  private saveUp(polls: readonly Poll[], { pages }: Pass, verdict: Verdict): void {
-    this.rejected(polls, { ...verdict, problem: `${verdict.problem}; ${this.burstAdvice}` });
+  private saveUp(polls: readonly Poll[], { pages, effect }: Pass, verdict: Verdict): void {
+    this.rejected(polls, { ...verdict, problem: `${verdict.problem}; ${this.burstAdvice}` }, effect);
     for (const poll of polls) {
       const needed = Math.max(poll.pages?.length ?? 0, 2 * (pages.length + 1));
       poll.backoff &&= Math.max(poll.backoff, this.fetcher.queue.budget.timeToSave(needed));
     }
   }
 
-  private rejected(polls: readonly Poll[], verdict: Verdict): void {
+  private rejected(polls: readonly Poll[], verdict: Verdict, effect?: Effect): void {
     const reason = this.fetcher.statistics.failed(verdict.problem);
     // No key causes a rate limit or a failure to connect.
     const batch = verdict.action === 'pause' || verdict.isUnreachable ? undefined : polls[0]!.batched?.batch;
@@ -559,7 +561,7 @@ export class Poller<Service extends PolledService> implements Spender {
     for (const poll of polls) {
       // Any key of a shared request may be the one at fault.
       const hasWorked = poll.hasWorked || polls.length > 1 || this.saved.hasAny(poll);
-      const reaction = reactionTo({ ...verdict, topic: undefined }, hasWorked, poll.target.service);
+      const reaction = reactionTo({ ...verdict, topic: undefined }, hasWorked, poll.target.service, effect);
       if (reaction === 'retry') this.backOff(poll, verdict, reason);
       else {
         const until = this.fetcher.context.clock.now() + this.fetcher.limits.grace;

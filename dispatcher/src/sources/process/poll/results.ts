@@ -87,7 +87,7 @@ export class Results {
         const isProvisional = service.isCached && pages[0]!.status === 202 && !pages[0]!.isAccepted;
         const stale = isProvisional ? this.fetcher.statistics.reason('the source answered 202') : undefined;
         if (state.mismatch === undefined) void state.outlet.complete(undefined, stale);
-        else state.outlet.refuse(state.mismatch);
+        else state.outlet.rejectAnswer(state.mismatch);
       } else state.outlet.setProblem(problem ?? state.mismatch);
     }
   }

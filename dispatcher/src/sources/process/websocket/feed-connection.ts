@@ -116,10 +116,7 @@ export class FeedConnection {
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
       .on('upgrade', (response) => client.keepCookies(request, headOf(response)))
-      .on('open', () => {
-        client.upgraded();
-        this.opened();
-      })
+      .on('open', () => this.guarded(() => this.opened(request)))
       .on('message', (data, isBinary) => this.guarded(() => this.received(data as Buffer, isBinary)))
       .on('ping', (data) => this.pinged(data))
       .on('pong', () => this.heard())
@@ -179,9 +176,10 @@ export class FeedConnection {
     } else socket?.terminate();
   }
 
-  private opened(): void {
+  private opened(request: SourceRequest): void {
     const { ready, timeout, sendEvery } = this.definition;
     this.client.statistics.answered();
+    this.client.upgraded(request);
     if (ready === undefined) this.loginTimeout.stop();
     else this.loginTimeout.start(timeout + this.outgoing.length * sendEvery);
     this.heard();
@@ -196,6 +194,7 @@ export class FeedConnection {
     const asHttp = (url: string) => url.replace(/^ws(s?:)/i, 'http$1');
     if (headers.location !== undefined) headers.location = asHttp(headers.location);
     const response = headOf(message);
+    client.keepCookies(request, response);
     const { action, pause } = client.judge(request, response);
     const next = action === 'accept' ? redirectOf(response, { url: asHttp(request.url) }, count, client) : undefined;
     if (next === undefined) {
