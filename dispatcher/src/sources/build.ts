@@ -59,7 +59,7 @@ export function configuredSources(services: readonly ServiceWithSource[]): Confi
   for (const service of services) {
     if (service.source === undefined) continue;
     const name = service.source.name ?? service.name ?? String(service.code);
-    codes.set(name, [...(codes.get(name) ?? []), Number(service.code)]);
+    codes.getOrInsert(name, []).push(Number(service.code));
   }
   const open = new Set(services.flatMap(({ code, providers }) => (providers === undefined ? [] : Number(code))));
   return [...codes].map(([name, list]) => ({ name, codes: list, reserved: list.filter((code) => !open.has(code)) }));

@@ -248,7 +248,7 @@ test('a feed logs in at once whenever a session has reached its short lifetime',
     const verdicts = [];
     for (let count = 0; count < 3; count++) {
       const request = await clients.prepare(client);
-      client.upgraded();
+      client.upgraded(request);
       await clients.pass(20);
       verdicts.push(client.judgeMessage(request, documentOf({ error: 'expired' }))!.hasNewToken);
     }

@@ -321,8 +321,7 @@ export class SourceRunner implements Reporter {
   }
 
   get hasStreams(): boolean {
-    for (const { outlets } of this.services.values()) if (outlets.size > 0) return true;
-    return false;
+    return this.services.values().some(({ outlets }) => outlets.size > 0);
   }
 
   /** Forgets the remembered results that no stream reads. Returns their size in bytes. */

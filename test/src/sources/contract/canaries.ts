@@ -90,7 +90,7 @@ export const sourceCanaries = [
     { kind: 'value', troubles: ['reload'], password: 'wrong' },
     () =>
       patch(Client, 'judge', (self, original, args) => {
-        if ((args[1] as { status: number }).status === 302) self.upgraded();
+        if ((args[1] as { status: number }).status === 302) self.upgraded(args[0] as Parameters<Client['upgraded']>[0]);
         return original(...args);
       }),
   ),

@@ -85,8 +85,7 @@ export class TopicState {
 
   /** Whether the topic has had data, also before a reload or a takeover. */
   get hasWorked(): boolean {
-    for (const { hasWorked } of this.outlets) if (hasWorked) return true;
-    return false;
+    return this.outlets.values().some(({ hasWorked }) => hasWorked);
   }
 
   /** Attaches a stream, and sends it the values and the status. */

@@ -58,8 +58,7 @@ export class Topics implements FeedOutput {
   }
 
   add(name: string, outlet: Outlet): void {
-    const state = this.requested.get(name) ?? this.unrequested.take(name) ?? this.create();
-    this.requested.set(name, state);
+    const state = this.requested.getOrInsertComputed(name, () => this.unrequested.take(name) ?? this.create());
     state.add(outlet);
     if (state.needsRenewal) this.onTorn();
     this.onJoin?.(outlet);
@@ -105,9 +104,7 @@ export class Topics implements FeedOutput {
     const state = this.requested.get(topic);
     if (state === undefined) {
       // The feed may not repeat the error for a later subscriber, whose stream would be live without the values.
-      const unrequested = this.unrequested.take(topic) ?? this.create();
-      unrequested.setProblem(this.parts.statistics.reason(problem));
-      this.unrequested.put(topic, unrequested);
+      this.unrequested.update(topic, (each) => each.setProblem(this.parts.statistics.reason(problem)), this.create);
       return true;
     }
     const isRefused = reactionTo(verdict, state.hasWorked) === 'refuse';
@@ -193,17 +190,15 @@ export class Topics implements FeedOutput {
 
   private deliverUnrequested(name: string, item: Item): void {
     this.parts.statistics.unmatched++;
-    if (this.service.retention.keep === 'none') return;
-    const state = this.unrequested.take(name) ?? this.create();
-    state.deliver(item);
-    this.unrequested.put(name, state);
+    if (this.service.retention.keep !== 'none')
+      this.unrequested.update(name, (state) => state.deliver(item), this.create);
   }
 
-  private create(): TopicState {
+  private readonly create = (): TopicState => {
     const state = new TopicState(this.service, this.parts, this.snapshots);
     if (this.isOpen || this.problem !== undefined) state.setProblem(this.problem);
     return state;
-  }
+  };
 
   private named(name: string | undefined): TopicState[] {
     return name === undefined ? [...this.requested.values()] : [this.requested.get(name) ?? []].flat();

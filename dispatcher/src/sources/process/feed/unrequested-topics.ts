@@ -19,9 +19,9 @@ export class UnrequestedTopics {
     return this.states.keys();
   }
 
-  /** Changes the state of a topic, if it is remembered. */
-  update(name: string, change: (state: TopicState) => void): void {
-    const state = this.take(name);
+  /** Changes the state of a topic. Without `create`, one that is not remembered stays unknown. */
+  update(name: string, change: (state: TopicState) => void, create?: () => TopicState): void {
+    const state = this.take(name) ?? create?.();
     if (state === undefined) return;
     change(state);
     this.put(name, state);

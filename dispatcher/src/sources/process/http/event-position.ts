@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Verdict } from '../error-rules.js';
 import type { SavedState } from '../saved-state.js';
 
@@ -10,7 +10,7 @@ const MAX_SAVED_ID = 1024;
 /** Statuses that say nothing about the ID. */
 const UNRELATED = [401, 403, 407, 408, 429];
 
-const digestOf = (text: string) => createHash('sha256').update(text).digest('base64url').slice(0, 16);
+const digestOf = (text: string) => hash('sha256', text, 'base64url').slice(0, 16);
 
 interface Saved {
   readonly id: string;
@@ -54,13 +54,8 @@ export class EventPosition {
   restore(needsValues: boolean): boolean {
     const text = this.saved?.get(this.name);
     if (text === undefined) return false;
-    const {
-      id,
-      at,
-      startsWithValues,
-      selection = this.selection,
-      credentials = this.credentials,
-    } = JSON.parse(text) as Saved;
+    const saved: Saved = JSON.parse(text);
+    const { id, at, startsWithValues, selection = this.selection, credentials = this.credentials } = saved;
     if (selection !== this.selection || credentials !== this.credentials) return false;
     if (Date.now() - at > MAX_SAVED_AGE || (needsValues && startsWithValues)) return false;
     this.id = id;
@@ -103,15 +98,9 @@ export class EventPosition {
 
   /** Saves the position again, so that it does not expire while a quiet stream is open. */
   save(): void {
-    const { id, startsWithValues, saved, name } = this;
+    const { id, startsWithValues, saved, name, selection, credentials } = this;
     const isSaved = id !== '' && id.length <= MAX_SAVED_ID;
-    const value: Saved = {
-      id,
-      at: Date.now(),
-      startsWithValues,
-      selection: this.selection,
-      credentials: this.credentials,
-    };
+    const value: Saved = { id, at: Date.now(), startsWithValues, selection, credentials };
     if (isSaved || saved?.get(name) !== undefined) saved?.set(name, isSaved ? JSON.stringify(value) : undefined);
   }
 }

@@ -41,10 +41,7 @@ export class HttpFetcher implements Fetcher<HttpServiceDefinition> {
   }
 
   get scope(): string {
-    const { definition } = this.client;
-    const scope = scopes.get(definition) ?? scopeOf(definition, SCOPED_OAUTH);
-    scopes.set(definition, scope);
-    return scope;
+    return scopes.getOrInsertComputed(this.client.definition, (definition) => scopeOf(definition, SCOPED_OAUTH));
   }
 
   get formerScope(): string | undefined {

@@ -126,8 +126,7 @@ export class HttpSource implements Source<HttpServiceDefinition> {
     const mayRestore = !left.has(place);
     left.get(place)?.stop();
     left.delete(place);
-    const stream = streams.get(id) ?? new EventStream(client, target, this.retained, mayRestore);
-    streams.set(id, stream);
+    const stream = streams.getOrInsertComputed(id, () => new EventStream(client, target, this.retained, mayRestore));
     stream.topics.add(topic, outlet);
     if (!this.refresh.active) this.refresh.start(SAVE_EVERY);
     return () => {

@@ -29,9 +29,7 @@ export class Agents {
     const { tls, proxy: given } = this.definition;
     const proxy =
       given === undefined ? proxyFromEnvironment(url, process.env) : typeof given === 'string' ? given : undefined;
-    const id = `${url.protocol} ${proxy}`;
-    const agent = this.agents.get(id) ?? createAgent(url.protocol, proxy);
-    this.agents.set(id, agent);
+    const agent = this.agents.getOrInsertComputed(`${url.protocol} ${proxy}`, () => createAgent(url.protocol, proxy));
     return { agent, ...tls };
   }
 

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { SerialQueue } from '../../../core/serial-queue.js';
 import type { SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError } from '../source.js';
@@ -38,20 +38,16 @@ export class RefreshTokens {
   private isClosed = false;
 
   static of(context: SourceContext): RefreshTokens {
-    const tokens = byRunner.get(context) ?? new RefreshTokens();
-    byRunner.set(context, tokens);
-    return tokens;
+    return byRunner.getOrInsertComputed(context, () => new RefreshTokens());
   }
 
   /** Returns the token for a configuration. The holder must release it. */
   hold(holder: Holder, url: string, configured: string): RefreshToken {
     // The saved name lacks the URL, so that a token survives a move of the token endpoint.
-    const name = `refresh-token-${createHash('sha256').update(configured).digest('hex').slice(0, 32)}`;
+    const name = `refresh-token-${hash('sha256', configured).slice(0, 32)}`;
     const key = `${url} ${name}`;
-    const token =
-      this.tokens.get(key) ??
-      new RefreshToken(name, configured, { isClosed: () => this.isClosed, onUnused: () => this.tokens.delete(key) });
-    this.tokens.set(key, token);
+    const owner = { isClosed: () => this.isClosed, onUnused: () => this.tokens.delete(key) };
+    const token = this.tokens.getOrInsertComputed(key, () => new RefreshToken(name, configured, owner));
     token.holders.add(holder);
     return token;
   }

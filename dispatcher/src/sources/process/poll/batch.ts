@@ -145,8 +145,6 @@ export class Batch {
   }
 
   private searchOf(poll: Poll): Search {
-    const search = this.searches.get(poll) ?? { size: undefined, isProbe: false, probes: 0 };
-    this.searches.set(poll, search);
-    return search;
+    return this.searches.getOrInsert(poll, { size: undefined, isProbe: false, probes: 0 });
   }
 }

@@ -25,9 +25,8 @@ export class FairQueue<Item> {
    */
   set(item: Item, waiters: Waiters, ticket?: number): void {
     for (let at = 0; at < waiters.length; at += 2) {
-      const sessions = this.users.get(waiters[at]!) ?? this.users.add(waiters[at]!, new Rotation(), ticket);
-      const items = sessions.get(waiters[at + 1]!) ?? sessions.add(waiters[at + 1]!, new Line(), ticket);
-      items.add(item, ticket);
+      const sessions = this.users.add(waiters[at]!, () => new Rotation(), ticket);
+      sessions.add(waiters[at + 1]!, () => new Line(), ticket).add(item, ticket);
     }
     this.remove(item, waiters);
     this.waiters.set(item, waiters);
@@ -71,10 +70,9 @@ class Rotation<Value> {
     return this.values.get(id);
   }
 
-  add(id: number, value: Value, ticket?: number): Value {
-    this.values.set(id, value);
-    this.order.add(id, ticket);
-    return value;
+  add(id: number, create: () => Value, ticket?: number): Value {
+    if (!this.values.has(id)) this.order.add(id, ticket);
+    return this.values.getOrInsertComputed(id, create);
   }
 
   delete(id: number): void {

@@ -98,7 +98,7 @@ export class PollTable<Service extends PolledService> {
     const known = this.equal.get(name)?.at(-1);
     if (known?.target.service === target.service && known.isUnsent) return known;
     const poll = this.use(target);
-    this.equal.set(name, [...(this.equal.get(name) ?? []), poll]);
+    this.equal.getOrInsert(name, []).push(poll);
     return poll;
   }
 
@@ -224,7 +224,7 @@ export class PollTable<Service extends PolledService> {
     const due = new Timeout(timers, () => this.events.onDue(poll));
     const poll: Poll = new Poll(id, firstPageId, target, batched, due, new Timeout(timers, () => this.forget(poll)));
     this.polls.set(id, poll);
-    if (id !== firstPageId) this.lists.set(firstPageId, [...(this.lists.get(firstPageId) ?? []), poll]);
+    if (id !== firstPageId) this.lists.getOrInsert(firstPageId, []).push(poll);
     return poll;
   }
 
@@ -235,8 +235,7 @@ export class PollTable<Service extends PolledService> {
         { source: statistics.name, size },
         'the source rejects batches of this size: lower "batch.size"',
       );
-    const batch = this.batches.get(request) ?? new Batch(request, context.clock, onLimit);
-    this.batches.set(request, batch);
+    const batch = this.batches.getOrInsertComputed(request, () => new Batch(request, context.clock, onLimit));
     batch.size++;
     return batch;
   }

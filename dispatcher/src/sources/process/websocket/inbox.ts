@@ -7,7 +7,7 @@ import type { Snapshot } from '../feed/snapshots.js';
 import type { TopicState } from '../feed/topic-state.js';
 import type { Hooks } from '../hooks.js';
 import type { Client } from '../network/client.js';
-import { type Item, type Misfit, traceItems } from '../selector.js';
+import { type Misfit, traceItems } from '../selector.js';
 import type { Router } from './router.js';
 import type { Route, Topic, TopicGroup } from './topic-group.js';
 
@@ -55,7 +55,8 @@ export class Inbox {
       for (const item of snapshot?.items ?? items ?? []) {
         if ('problem' in item && isKeepalive(document.text, this.client.definition.keepalives)) continue;
         const route = router.routes.get(topic === undefined ? '' : item.topic!);
-        if (route === undefined && router.remembersTopics) this.remember(router, item);
+        if (route === undefined && router.remembersTopics && !('problem' in item) && item.topic !== undefined)
+          router.unrequested.update(item.topic, (state) => state.deliver(item), router.createState);
         if (route?.topic.group !== group) continue;
         isDelivered = true;
         if ('problem' in item) this.lose([route.topic], group, item);
@@ -95,14 +96,6 @@ export class Inbox {
       change(route.state, keys);
     }
     return isRequested;
-  }
-
-  private remember(router: Router, item: Item | Misfit): void {
-    const { unrequested } = router;
-    if ('problem' in item || item.topic === undefined) return;
-    const state = unrequested.take(item.topic) ?? router.createState();
-    state.deliver(item);
-    unrequested.put(item.topic, state);
   }
 
   /** Reports a message that cannot be read to all topics of its connection. */

@@ -52,9 +52,7 @@ export class Router {
     return this.remembersTopics;
   };
 
-  createState(): TopicState {
-    return new TopicState(this.service, this.parts, this.snapshots);
-  }
+  readonly createState = (): TopicState => new TopicState(this.service, this.parts, this.snapshots);
 
   select(document: Document): (Item | Misfit)[] | undefined {
     this.sawTopic = false;

@@ -142,8 +142,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const isFirst = !this.routers.has(service);
     const { context, statistics } = this.client;
     const parts = { context, statistics, retained: this.retained, keepalives: this.definition.keepalives };
-    const router = this.routers.get(service) ?? new Router(service, parts);
-    this.routers.set(service, router);
+    const router = this.routers.getOrInsertComputed(service, () => new Router(service, parts));
     const expiry = new Timeout(context.timers, () => this.removeRoute(service, route));
     const remembered = router.unrequested.take(name);
     const state = remembered ?? router.createState();
