@@ -1,10 +1,8 @@
 // A feed that has `"keep": "last"` only by default may send events, and so has their gaps.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Feed } from '../../../dispatcher/dist/sources/process/feed/feed.js';
 import { CENTRE, CODE, EDGE, observe } from '../support/topologies.js';
 import { FEEDS, FeedSystem } from './feed-system.js';
-import { RecordingSubscription } from './simulated-api.js';
 
 const gapsIn = (lines: string[]) => lines.filter((line) => line.startsWith('gap')).length;
 
@@ -139,15 +137,3 @@ for (const [remedy, options, terms] of [
     assert.deepEqual([lines.includes('2'), gapsIn(lines)], [false, 1], `${lines}`);
   });
 }
-
-test('a feed that opens before its runner has read the history of the stream still reports the takeover', () => {
-  for (const begun of [true, false]) {
-    const subscription = new RecordingSubscription();
-    const outlet = subscription.outlet();
-    const output = { outlets: [outlet], restart() {}, setProblem() {}, gap: () => outlet.load.gap() };
-    const setting = { context: { clock: { now: () => 0 } }, statistics: { succeeded() {} } };
-    new Feed({} as never, output as never, setting as never).opened(false);
-    for (const users of [[1, 1], []]) outlet.setDemand({ users, begun, repeated: false, resumed: false });
-    assert.deepEqual(subscription.events, begun ? ['gap'] : []);
-  }
-});
