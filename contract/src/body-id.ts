@@ -1,4 +1,4 @@
-// Tells the dispatcher which body a sender keeps to, so that it need not inspect the messages (PROTOCOL.md §51).
+// Tells the dispatcher which body a sender conforms to, so that it need not inspect the messages (PROTOCOL.md §51).
 import { bodyIdOf } from '@trunkline/proto/internal';
 import { jsonSchemaOf, withoutDefaults } from './json-schema.js';
 import type { Service } from './service.js';

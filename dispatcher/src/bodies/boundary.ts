@@ -1,5 +1,16 @@
 // The body of a contract as a boundary: no field that it does not declare passes (docs/contracts.md).
-import { bodyIdOf, bodyStart, Flag, OFFSET, TrunklineError, writeU32 } from '@trunkline/proto/internal';
+import {
+  bodyIdOf,
+  bodyStart,
+  decodeMeta,
+  encodeMeta,
+  Flag,
+  type Meta,
+  metaStart,
+  OFFSET,
+  TrunklineError,
+  writeU32,
+} from '@trunkline/proto/internal';
 import { compileSchema } from '../params/compile.js';
 import { type Expectation, pathText, Removal } from './removal.js';
 import { type Shape, Shapes } from './shape.js';
@@ -16,8 +27,8 @@ export class Boundary {
   readonly id: number;
   /** Undefined if the service has no body. */
   readonly shape: Shape | undefined = undefined;
-  /** Whether the body holds no fields and may be a string, which can also be sent as plain text. */
-  readonly allowsText: boolean;
+  /** Whether the body may be a string and has no fields. Plain text then is that string, whatever it looks like. */
+  readonly isText: boolean;
 
   /** @param onRemoved Called once, with the path of the first field that is removed. */
   constructor(
@@ -27,14 +38,11 @@ export class Boundary {
     const shape = new Shapes().of([compileSchema(schema, () => {}).rule]);
     this.id = bodyIdOf(schema);
     this.shape = shape;
-    this.allowsText =
-      shape?.object.length === 0 &&
-      shape.array.length === 0 &&
-      shape.scalar.some((rules) => rules.every(({ types }) => types?.includes('string') !== false));
+    this.isText = shape?.object.length === 0 && shape.array.length === 0 && shape.allowsString;
   }
 
   /**
-   * Returns a body without its undeclared fields. Only the places of objects and arrays are checked.
+   * Returns a JSON body without its undeclared fields. Only the places of objects and arrays are checked.
    * @throws TrunklineError BODY_INVALID if the body could still hold undeclared fields.
    */
   text(body: string, expected: Expectation = 'any'): string {
@@ -48,7 +56,6 @@ export class Boundary {
     try {
       value = JSON.parse(body);
     } catch {
-      if (this.allowsText) return body;
       throw new TrunklineError('BODY_INVALID', 'the body is not JSON');
     }
     const removal = new Removal(body, expected);
@@ -60,7 +67,8 @@ export class Boundary {
   }
 
   /**
-   * Like `text`, for a whole RESPONSE. Returns the same array if nothing is removed.
+   * Like `text`, for a whole RESPONSE, whose plain text may also become a JSON string. Returns the same array if nothing
+   * changes.
    * @throws TrunklineError BODY_INVALID
    */
   message(message: Uint8Array): Uint8Array {
@@ -69,13 +77,23 @@ export class Boundary {
     if ((message[OFFSET.flags]! & Flag.REMOVED) === 0) return this.withDeclaredBody(message, start);
     // A deletion must arrive even if its body does not have the shape of a row.
     const tombstone = orMisfit(() => this.withDeclaredBody(message, start));
-    return tombstone instanceof TrunklineError ? withBody(message, start, '') : tombstone;
+    return tombstone instanceof TrunklineError ? withBody(message, '') : tombstone;
   }
 
   private withDeclaredBody(message: Uint8Array, start: number): Uint8Array {
     const body = decode(message.subarray(start));
+    const flags = message[OFFSET.flags]!;
+    const isDerived = (flags & Flag.DERIVED) !== 0;
+    // The sender of a line has only inferred the flag JSON from its text.
+    if (this.isText && (isDerived || (flags & Flag.JSON) === 0)) {
+      const meta = isDerived ? {} : { ...metaOf(message), contentType: '' };
+      const quoted = withBody(message, JSON.stringify(body), meta);
+      quoted[OFFSET.flags] = (flags | Flag.JSON) & ~Flag.DERIVED;
+      return quoted;
+    }
     const declared = this.text(body);
-    return declared.length === body.length ? message : withBody(message, start, declared);
+    if (declared.length === body.length) return message;
+    return withBody(message, declared, isDerived ? withFieldsOf(declared, metaOf(message)) : undefined);
   }
 
   private removed(path: readonly (string | number)[]): void {
@@ -88,18 +106,32 @@ function decode(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
-    throw new TrunklineError('BODY_INVALID', 'the body is not JSON');
+    throw new TrunklineError('BODY_INVALID', 'the body is not UTF-8');
   }
 }
 
-/** @param body A part of the message's own body. */
-function withBody(message: Uint8Array, start: number, body: string): Uint8Array {
-  const copy = new Uint8Array(Math.min(message.length, start + 3 * body.length));
-  copy.set(message.subarray(0, start));
-  const length = start + encoder.encodeInto(body, copy.subarray(start)).written;
-  writeU32(copy, OFFSET.length, length);
+const metaOf = (message: Uint8Array): Meta => decodeMeta(message, metaStart(message, 0), bodyStart(message, 0));
+
+/** Drops the attributes whose fields have been removed from a body. */
+function withFieldsOf(body: string, meta: Meta): Meta {
+  const fields = Object(body === '' ? undefined : JSON.parse(body));
+  const attrs = Object.entries(meta.attrs).filter(([name]) => Object.hasOwn(fields, name));
+  return { ...meta, attrs: Object.fromEntries(attrs) };
+}
+
+/** @param meta Replaces the metadata of the message. */
+function withBody(message: Uint8Array, body: string, meta?: Partial<Meta>): Uint8Array {
+  const header = metaStart(message, 0);
+  const metaBytes = meta === undefined ? message.subarray(header, bodyStart(message, 0)) : encodeMeta(meta);
+  const start = header + metaBytes.length;
+  const copy = new Uint8Array(start + Buffer.byteLength(body));
+  copy.set(message.subarray(0, header));
+  copy.set(metaBytes, header);
+  encoder.encodeInto(body, copy.subarray(start));
+  writeU32(copy, OFFSET.length, copy.length);
+  new DataView(copy.buffer).setUint16(OFFSET.meta, metaBytes.length, true);
   if (body === '') copy[OFFSET.flags]! &= ~Flag.JSON;
-  return copy.subarray(0, length);
+  return copy;
 }
 
 /** Returns what a function returns, or its BODY_INVALID error. */

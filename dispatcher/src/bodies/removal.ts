@@ -23,7 +23,7 @@ export const pathText = (path: readonly Step[]): string => shortened(`body${path
 /**
  * What an object must still have after the removal.
  * - `any`: one field, if it requires some. A program can be deployed after the dispatcher, and lack a new one.
- * - `required`: every required field.
+ * - `required`: every required field. A row must not be null either, unless the schema allows it.
  * - `content`: also one field of a whole body that had some, because nothing else shows that it is the data.
  */
 export type Expectation = 'any' | 'required' | 'content';
@@ -60,10 +60,19 @@ export class Removal {
     if (first !== OPEN_OBJECT && first !== OPEN_ARRAY) {
       // A string in place of an object can hold that object's JSON, but null holds nothing.
       if (shape.scalar.length === 0 && first !== LOWER_N) throw this.misfit(shape, 'a single value');
+      if (this.expected !== 'any' && first !== QUOTE) this.checkSingle(shape, first === LOWER_N);
       return this.skipValue(at);
     }
     const branch = this.branchOf(shape, first === OPEN_OBJECT ? 'object' : 'array', value);
     return branch.isOpen ? this.skipValue(at) : this.visitMembers(branch, value, at, first === OPEN_OBJECT);
+  }
+
+  /** A part that has failed must not pass for a row, nor the text `1.10` for a number. A field is not validated. */
+  private checkSingle({ allowsNull, hasOnlyStrings, scalar }: Shape, isNull: boolean): void {
+    const { path } = this;
+    const isRow = path.length === 0 || (typeof path.at(-1) === 'number' && scalar.length === 0);
+    if (isRow && isNull && !allowsNull) throw this.error('is null; if the source may send that, make it nullable');
+    if (isRow && !isNull && hasOnlyStrings) throw this.error('is no JSON string, but the contract declares a string');
   }
 
   private branchOf(shape: Shape, container: Container, value: unknown): Branch {

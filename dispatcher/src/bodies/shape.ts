@@ -84,6 +84,9 @@ export class Shape {
   /** The rules of each branch that allows a string, a number or a boolean. */
   readonly scalar: readonly (readonly Rule[])[];
   readonly allowsNull: boolean;
+  readonly allowsString: boolean;
+  /** Whether every single value other than null is a string. */
+  readonly hasOnlyStrings: boolean;
   /** Whether any value passes unchanged. */
   readonly isOpen: boolean;
 
@@ -99,6 +102,10 @@ export class Shape {
     this.array = branchesOf('array');
     this.scalar = withType((type) => type !== 'object' && type !== 'array' && type !== 'null');
     this.allowsNull = withType((type) => type === 'null').length > 0;
+    const isString = (value: unknown) => typeof value === 'string';
+    const listsString = ({ allowed }: Rule) => allowed?.values.values().some(isString) !== false;
+    this.allowsString = withType((type) => type === 'string').some((choice) => choice.every(listsString));
+    this.hasOnlyStrings = withType((type) => ['number', 'integer', 'boolean'].includes(type)).length === 0;
     this.isOpen = this.scalar.length > 0 && [this.object, this.array].every((all) => all.some(({ isOpen }) => isOpen));
   }
 }
@@ -157,6 +164,11 @@ export class Branch {
         this.shapes.of(this.rules.flatMap(({ prefixItems, items }) => prefixItems?.[index] ?? items ?? [])),
       );
     return known.get(key);
+  }
+
+  /** Whether fields can pass whose names the schema does not list. */
+  get allowsOthers(): boolean {
+    return this.isOpen || this.hasPatterns || this.rules.some((rule) => rulesOfRest(rule).length > 0);
   }
 
   /** Returns the shapes of all declared fields or items. */

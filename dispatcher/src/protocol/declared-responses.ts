@@ -29,19 +29,22 @@ export function declaredResponses(boundary: Boundary, sent: Uint8Array): Declare
   const messages: Uint8Array[] = [];
   let misfit: Misfit | undefined;
   let length = 0;
+  let isChanged = false;
   let at = 0;
   for (; at < sent.length; at += readU32(sent, at)) {
-    const message = orMisfit(() => boundary.message(sent.subarray(at, at + readU32(sent, at))));
+    const original = sent.subarray(at, at + readU32(sent, at));
+    const message = orMisfit(() => boundary.message(original));
     if (message instanceof TrunklineError) {
       misfit = { problem: message.message, isFinal: (sent[at + OFFSET.flags]! & Flag.FINAL) !== 0 };
       break;
     }
     messages.push(message);
     length += message.length;
+    isChanged ||= message !== original;
   }
   const count = messages.length;
   const end = misfit === undefined ? at : at + readU32(sent, at);
-  if (length === at) return { responses: sent.subarray(0, at), count, misfit, end };
+  if (!isChanged) return { responses: sent.subarray(0, at), count, misfit, end };
   if (count === 1) return { responses: messages[0]!, count, misfit, end };
   const responses = new Uint8Array(length);
   at = 0;

@@ -7,6 +7,7 @@ import { isReadAsCall } from '../streams/answers/call-rules.js';
 import { BROADCAST } from '../streams/delivery/lane.js';
 import { passes } from '../streams/delivery/visible-keys.js';
 import type { Registry } from '../streams/registry.js';
+import { filterRefusal } from '../streams/relayed-filters.js';
 import { isTombstone } from '../streams/retained/tombstones.js';
 import type { Service } from '../streams/services.js';
 import { admitRead } from './user-limits.js';
@@ -95,6 +96,7 @@ export class DirectReads {
     // A reload or a change of the cluster may not have reached the stream yet.
     if (this.core.bulkTasks.behind || service.subscribers >= limits.maxSubscribers) return false;
     if (params.length > limits.maxParams) return false;
+    if (filterRefusal(service, code, principal.role.filterFor('subscribe', code, params))) return false;
     const handler = returnHandlers[0];
     return (handler === BROADCAST || handler === 'latest') && principal.role.allowsStream(code, params);
   }

@@ -60,7 +60,7 @@ export class PushTarget {
   }
 
   /**
-   * @param bodyId The ID of the body to which the sender has kept, or 0.
+   * @param bodyId The ID of the body to which the sender conforms, or 0.
    * @throws TrunklineError BODY_INVALID or MESSAGE_TOO_LARGE
    */
   event(params: string, message: Uint8Array, bodyId = 0): PushedEvent {

@@ -21,7 +21,7 @@ export const OFFER_INTERVAL = 50;
 export interface PushedEvent {
   /** The params that identify the stream, with one character per byte. */
   readonly params: string;
-  /** One RESPONSE, whose header is completed in place. Until then, its sequence is the ID of the body that it keeps to. */
+  /** One RESPONSE, whose header is completed in place. Until then, its sequence is the ID of the body it conforms to. */
   readonly message: Uint8Array;
   /** Set if the event was posted to a per-user service. A reload or another node may disagree. */
   readonly perUser?: true | undefined;

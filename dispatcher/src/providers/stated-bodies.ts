@@ -1,4 +1,4 @@
-// The bodies to which providers have stated that they keep (PROTOCOL.md §51).
+// The bodies to which providers have stated that they conform (PROTOCOL.md §51).
 import type { Session } from '@trunkline/proto/internal';
 import type { Provider } from './provider.js';
 

@@ -11,7 +11,7 @@ const MIRRORED =
 
 const warnings = new WeakMap<Service, Set<string>>();
 
-export function warnOnce(service: Service, { code }: RequestView, text: string, fields?: object): void {
+export function warnOnce(service: Service, { code }: Pick<RequestView, 'code'>, text: string, fields?: object): void {
   const logged = warnings.get(service) ?? new Set<string>();
   if (logged.has(text)) return;
   warnings.set(service, logged.add(text));

@@ -21,7 +21,7 @@ const HISTORY_SHARE = 1 / 2;
 const STREAM_BYTES = 1536;
 /**
  * Fraction of a limit that remains in use after an eviction. V8 skips the deleted entries of a collection one by one, so
- * finding the oldest stream anew for every post would take quadratic time.
+ * finding the oldest stream again for every post would take quadratic time.
  */
 export const EVICT_TO = 255 / 256;
 

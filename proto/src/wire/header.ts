@@ -114,6 +114,8 @@ export const Flag = {
   REMOVED: 64,
   /** The metadata of a PUBLISH contains a message ID. */
   ID: 128,
+  /** The sender of a RESPONSE has copied its metadata from the fields of a line of text, which is the body. */
+  DERIVED: 128,
 } as const;
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));

@@ -181,6 +181,62 @@ test('a row needs none of its optional fields, and plain text becomes a JSON str
   assert.deepEqual(subscription.events, ['a={}', '"up 3 days"']);
 });
 
+for (const name of ['an event stream', 'a command'] as const) {
+  test(`the text of ${name} is a string if the contract declares one, even if it looks like JSON`, async (t) => {
+    const { contracts, write } = contractFile(t);
+    write({ log: { code: CODE, kind: 'events', body: { type: 'string' } } });
+    const feed = await FeedSystem.start({ code: undefined, name: 'log', source: FEEDS[name] }, {}, { contracts });
+    const seen: unknown[] = [];
+    feed.client(EDGE).subscribe(CODE, {}, (message) => void seen.push(message.isJson && message.json()));
+    await feed.advance(5000);
+    const lines = ['started', '{"key":"a"}', '404', '1.10', '[1]', 'null', '"quoted"'];
+    for (const line of lines) await feed.send(line);
+    assert.deepEqual(seen, lines);
+  });
+}
+
+test('the output of a polled command is a string, unless a selection declares it to be JSON', async (t) => {
+  const { contracts, write } = contractFile(t);
+  const value = { kind: 'value', body: { type: 'string' } };
+  write({ text: { code: 1, ...value }, json: { code: 2, ...value } });
+  const printing = (text: string) => ({ command: [process.execPath, '-p', `atob("${btoa(text)}")`], every: '1h' });
+  const services = [
+    { name: 'text', source: printing('1.10') },
+    { name: 'json', source: { ...printing('"1.10"'), body: '' } },
+  ];
+  const { client } = await startSources(t, {}, services, { contracts });
+  const values: unknown[] = [];
+  for (const code of [1, 2]) client.subscribe(code, {}, (message) => void values.push(message.json()));
+  await until(() => values.length === 2, 'the values', PATIENCE);
+  assert.deepEqual(values, ['1.10', '1.10']);
+});
+
+test('a source cannot send null for a row, or a number for a string', () => {
+  const isStale = (contractBody: object, body: string) => {
+    const outlet = new RecordingSubscription().outlet({ contractBody, retention: { keep: 'lastPerKey' } });
+    outlet.event('a', body);
+    return outlet.isStale;
+  };
+  assert.ok(isStale(ID, 'null') && isStale({ type: 'array', items: ID }, '[null]'));
+  assert.ok(isStale({ type: 'string' }, '1.10'));
+  assert.ok(!isStale({ anyOf: [ID, { type: 'null' }] }, 'null') && !isStale(ID, '{"id":null}'));
+});
+
+for (const [name, more] of Object.entries({ with: { contractBody: ID }, without: {} })) {
+  test(`a row that an error replaces with null stays, ${name} a contract`, async () => {
+    const api = new SimulatedApi(
+      { budget: '100/1s' },
+      { every: '1s', each: '/edges/*', key: '/at', body: '/node', ...more },
+    );
+    api.answer = () => ({ body: '{"edges":[{"at":"a","node":{"id":1}}]}' });
+    const { events } = api.subscribe(1);
+    await api.run(0.5);
+    api.answer = () => ({ body: '{"edges":[{"at":"a","node":null}],"errors":[{"message":"timeout"}]}' });
+    await api.run(5);
+    assert.match(events.join(), /^a=\{"id":1\},loaded,stale: .*reports an error/);
+  });
+}
+
 test('a runner with another body sends no POST, and one that it has sent is not retryable', async (t) => {
   const { contracts, write } = contractFile(t);
   const declare = (body: object) => write({ pay: { code: CODE, kind: 'call', deadline: '20s', body } });

@@ -100,7 +100,7 @@ test('a restart of the dispatcher does not post again', async (t) => {
   assert.equal((await client.request(1, { timeoutMs: PATIENCE })).json(), 'again');
 });
 
-test('a reload that requests the stream anew does not post again', async (t) => {
+test('a reload that requests the stream again does not repeat the POST', async (t) => {
   const { api, local, client, configuration, posted } = await startShop(t);
   const seen = observe(client, 1);
   await posted();

@@ -1,16 +1,18 @@
 // Applies the body that a contract declares to the values of a source, after they have been selected.
-import { TrunklineError } from '@trunkline/proto';
+import type { TrunklineError } from '@trunkline/proto';
 import { Boundary, orMisfit } from '../../bodies/boundary.js';
 
 /** Starts a body that is plain text. JSON cannot start with this character. */
 export const TEXT = '\0';
+
+type Declaring = { readonly contractBody?: object | false };
 
 const bodies = new WeakMap<object, DeclaredBody>();
 
 export class DeclaredBody {
   /** The streams of a topic receive the same message in turn. */
   private latest: readonly [string, string | TrunklineError] | undefined = undefined;
-  private readonly boundary: Boundary;
+  readonly boundary: Boundary;
   /** The path of the first field that has been removed, until an outlet has logged it. */
   removed: string | undefined = undefined;
 
@@ -21,10 +23,10 @@ export class DeclaredBody {
   }
 
   /** Returns undefined if no contract declares the body of the service. */
-  static of(service: { readonly contractBody?: object | false }): DeclaredBody | undefined {
-    if (service.contractBody === undefined) return undefined;
-    if (!bodies.has(service)) bodies.set(service, new DeclaredBody(service.contractBody));
-    return bodies.get(service);
+  static of(service: Declaring): DeclaredBody | undefined {
+    const { contractBody } = service;
+    if (contractBody === undefined) return undefined;
+    return bodies.getOrInsertComputed(service, () => new DeclaredBody(contractBody));
   }
 
   /** Returns a value without its undeclared fields, or the reason why it does not fit. */
@@ -35,20 +37,20 @@ export class DeclaredBody {
 
   /** Returns undefined if a value does not fit. */
   itemsOf(values: ReadonlyMap<string, string>): { key: string; body: string }[] | undefined {
-    const items: { key: string; body: string }[] = [];
-    for (const [key, value] of values) {
-      const body = this.apply(key, value);
-      if (body instanceof TrunklineError) return undefined;
-      items.push({ key, body });
-    }
-    return items;
+    const items = Array.from(values, ([key, value]) => ({ key, body: this.apply(key, value) }));
+    return items.every((item): item is { key: string; body: string } => typeof item.body === 'string')
+      ? items
+      : undefined;
   }
 
   private remove(key: string, value: string): string {
     const isText = value[0] === TEXT;
     // The readers of a contract always parse JSON.
-    if (isText && this.boundary.allowsText) return JSON.stringify(value.slice(1));
+    if (isText && this.boundary.isText) return JSON.stringify(value.slice(1));
     const body = this.boundary.text(isText ? value.slice(1) : value, key === '' ? 'content' : 'required');
     return isText || body === '' ? TEXT + body : body;
   }
 }
+
+/** Whether output without a selection is plain text even if it looks like JSON, because the contract declares a string. */
+export const declaresText = (service: Declaring): boolean => DeclaredBody.of(service)?.boundary.isText === true;

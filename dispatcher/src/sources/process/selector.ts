@@ -163,6 +163,11 @@ export class Selector {
     return this.key.length === 0 || this.keyOf(member, value) !== '';
   }
 
+  /** Returns the part of an item that subscribers receive. */
+  bodyOf(member: Member, root: unknown): unknown {
+    return this.body.length === 0 ? member.value : this.body[0]!.read(member, root);
+  }
+
   private topicOf(member: Member, root: unknown): string | undefined {
     if (this.topic.length === 1) return scalarText(this.topic[0]!.read(member, root));
     const parts = this.topic.map((locator) => scalarText(locator.read(member, root)));
@@ -180,9 +185,8 @@ export class Selector {
       };
     }
     if (isRemoved) return { topic, key, body: undefined };
-    const [locator] = this.body;
-    const value = locator === undefined ? member.value : locator.read(member, root);
-    if (value === undefined) return { topic, problem: `an item has no value at ${locator!.text}` };
+    const value = this.bodyOf(member, root);
+    if (value === undefined) return { topic, problem: `an item has no value at ${this.selection.body}` };
     const several = this.ambiguous.find((each) => each.isAmbiguous(member, root));
     if (several !== undefined)
       return { topic, problem: `${several.text} selects several values; move the * to "each"` };

@@ -1,6 +1,5 @@
 import { decodeParams, encodeParams, keyBytes, silentLog, TrunklineError } from '@trunkline/proto/internal';
 import type { EndOptions, RespondOptions, Subscription } from '@trunkline/publisher';
-import { Boundary, orMisfit } from '../../bodies/boundary.js';
 import { ParamsSchema } from '../../params/params-schema.js';
 import { normalizeWithUser } from '../../params/per-user.js';
 import { keyOf } from '../../params/rule.js';
@@ -62,27 +61,17 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
   const setting = { context, statistics: new SourceStatistics(name, context), permit: UNLIMITED, saved };
   const source = 'source' in service ? openSource(definition.sources[name]!, setting) : openSource(service, setting);
   const isPolled = 'every' in service;
-  const boundary = service.contractBody === undefined ? undefined : new Boundary(service.contractBody);
   let messages = 0;
-  let finish = (_problem?: string) => {};
-  const finished = new Promise<string | undefined>((resolve) => {
-    finish = resolve;
-  });
+  const { promise: finished, resolve: finish } = Promise.withResolvers<string | undefined>();
   // A polled state is sent in one step, and its status follows at once.
-  const later = new Timeout(context.timers, () => finish());
+  const later = new Timeout(context.timers, () => finish(undefined));
   const subscription = {
     code: service.code,
     params,
     paramsBytes: encodeParams(params),
     over: false,
     respond(body: string | Uint8Array | undefined, { key, removed }: RespondOptions = {}) {
-      // A dispatcher would apply the contract to the plain lines of a command.
-      const line = typeof body === 'object' ? new TextDecoder().decode(body) : undefined;
-      const text = line === undefined ? String(body ?? '') : orMisfit(() => boundary?.text(line) ?? line);
-      if (typeof text !== 'string') {
-        finish(`a value of the source does not fit the contract: ${text.message}`);
-        return true;
-      }
+      const text = typeof body === 'object' ? new TextDecoder().decode(body) : (body ?? '');
       if (isPolled || messages < trial.count)
         print(removed ? 'tombstone' : 'message', key ? `${key} ${text}`.trimEnd() : text);
       if (++messages >= trial.count || isPolled) later.start(0);
@@ -100,7 +89,7 @@ export async function trySource(trial: Trial): Promise<string | undefined> {
     finish(messages > 0 ? undefined : `no message within ${trial.timeoutMs / 1000} s`),
   );
   limit.start(trial.timeoutMs);
-  signal.addEventListener('abort', () => finish());
+  signal.addEventListener('abort', () => finish(undefined));
   try {
     const outlet = new Outlet(subscription as unknown as Subscription, service, setting.statistics);
     const leave = await source.join(service, outlet);

@@ -113,10 +113,10 @@ export const resumeCases: Case[] = [
       await respond(scene, upstream, 'one', 'two');
       await call.messages('one', 'two');
       await scene.restart();
-      await respond(scene, await scene.upstream(RETAINED), 'anew');
+      await respond(scene, await scene.upstream(RETAINED), 'restarted');
       await call.expect('gap');
       // The gap before a run's first event can take a sequence number.
-      const { sequence } = await call.eventually('message', { body: 'anew' });
+      const { sequence } = await call.eventually('message', { body: 'restarted' });
       assert.ok(Number(sequence) <= 2, 'the sequence numbers have not started over');
     },
   },

@@ -16,6 +16,7 @@ import { Boundary } from '../../../../dispatcher/dist/bodies/boundary.js';
 import { FROM_SOURCE, start } from '../../python/programs.js';
 import { ClusterSimulation } from '../../sim/cluster.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
+import { trunkline } from '../../support/command.js';
 import { MemoryRelays, relayTo } from '../../support/memory-relays.js';
 import { post } from '../../support/posts.js';
 import { freePort } from '../../support/process-system.js';
@@ -36,6 +37,8 @@ const shopWith = (body: Schema<{ id: number }>) =>
     inbox: push(15, { body }),
     ping: call(16),
     jobs: queue(17, { body }),
+    log: events(18, { body: z.string() }),
+    note: push(19, { body: z.string() }),
   });
 
 function fileOf(t: TestContext, body: Schema<{ id: number }>, hasQueue: boolean): string[] {
@@ -63,11 +66,17 @@ function sideOf(near: () => Connection, far: () => Connection, advance: () => Pr
   return { provider, client: new Client(far()), nearClient: new Client(near()), advance, done, read };
 }
 
-async function relayed(t: TestContext, body: Schema<{ id: number }>, address = EDGE, services: object[] = []) {
+async function relayed(
+  t: TestContext,
+  body: Schema<{ id: number }>,
+  address = EDGE,
+  services: object[] = [],
+  atEdge = {},
+) {
   const system = new MemoryRelays();
   const more = (each: typeof body) => ({ contracts: fileOf(t, each, services.length > 0) });
   await system.start(CENTRE, services, more(body));
-  await system.start(EDGE, [{ code: '11-16', providers: [relayTo(CENTRE)] }]);
+  await system.start(EDGE, [{ code: '11-16', providers: [relayTo(CENTRE)] }], atEdge);
   const advance = () => system.advance(3000);
   const reload = (next: typeof body) => system.reload(CENTRE, services, more(next)).then(advance);
   const [near, far] = [() => system.dial(CENTRE), () => system.dial(address)];
@@ -211,6 +220,50 @@ for (const address of [CENTRE, EDGE]) {
   });
 }
 
+test('an edge without the contract refuses a role whose filter reads a removed field', async (t) => {
+  for (const filter of ['!has(body.name)', '!has(attrs.name)']) {
+    const access = { anonymous: 'visitor', roles: { visitor: { subscribe: [12], filter } } };
+    const { provider, client, advance, reload } = await relayed(t, Named, EDGE, [], { access });
+    let send = (_: object) => {};
+    provider.provide(12, (stream) => {
+      send = (body) => void stream.respond(body, { attrs: { ...body }, derived: true });
+      stream.live();
+    });
+    const seen: string[] = [];
+    const subscribe = () =>
+      client
+        .subscribe(12, {}, (message) => void seen.push(message.text()))
+        .on('end', ({ code }) => void seen.push(code))
+        .on('error', () => {});
+    subscribe();
+    await advance();
+    for (const body of [ADA, { id: 2 }]) send(body);
+    await advance();
+    await reload(Id);
+    subscribe();
+    await advance();
+    send(ADA);
+    await advance();
+    assert.deepEqual(seen, ['{"id":2}', 'FORBIDDEN', 'FORBIDDEN']);
+  }
+});
+
+test('a reload removes the derived attributes of retained responses, but not those that a sender has set', async (t) => {
+  const { provider, client, advance, reload } = await relayed(t, Named);
+  provider.provide(12, (stream) => {
+    for (const derived of [true, false]) stream.respond(ADA, { attrs: ADA, derived });
+  });
+  const read = async () => {
+    const names: string[] = [];
+    client.subscribe(12, {}, ({ attrs }) => void names.push(Object.keys(attrs).join()));
+    await advance();
+    return names;
+  };
+  assert.deepEqual(await read(), ['id,name', 'id,name,token']);
+  await reload(Id);
+  assert.deepEqual(await read(), ['id', 'id,name,token']);
+});
+
 async function startDaemon(t: TestContext) {
   const http = `127.0.0.1:${await freePort()}`;
   const log = { ...silentLog, level: 'info' };
@@ -230,6 +283,35 @@ test('undeclared fields of an HTTP post are removed, and a post that does not fi
   client.subscribe(15, {}, (message) => void texts.push(message.text()));
   await until(() => texts.length > 0, 'the event');
   assert.deepEqual(texts, ['{"id":9007199254740993}']);
+});
+
+test('posted text arrives as a string if the contract declares one', async (t) => {
+  const { http, client } = await startDaemon(t);
+  const values: unknown[] = [];
+  await post(`http://${http}/services/note/publish`, '{"body":"shipped"}\n{"body":"123"}\n{"body":"a","json":true}', {
+    'content-type': 'application/x-ndjson',
+  });
+  client.subscribe(19, {}, (message) => void values.push(message.text()));
+  await until(() => values.length === 3, 'the events');
+  assert.deepEqual(values, ['"shipped"', '"123"', '"a"']);
+});
+
+test('a line of trunkline provide has only declared attributes, or is a string', async (t) => {
+  const { client, address } = await startDaemon(t);
+  const command = [process.execPath, '-p', `atob("${btoa(JSON.stringify(ADA))}")`];
+  const running = trunkline(t, ['provide', '12-18', '--connect', address, '--', ...command]);
+  await running.until(() => running.out.includes('-- providing'), 'the provider is ready');
+  for (const [code, ...expected] of [
+    [12, { id: 1 }, ['id']],
+    [13, { id: 1 }, ['id']],
+    [16, undefined, []],
+    [18, JSON.stringify(ADA), []],
+  ] as const) {
+    const received: unknown[] = [];
+    client.subscribe(code, {}, (message) => void received.push(message.json(), Object.keys(message.attrs)));
+    await until(() => received.length > 0, 'the line');
+    assert.deepEqual(received, expected);
+  }
 });
 
 test('undeclared fields of a Python program are removed', requires('python-tools'), async (t) => {

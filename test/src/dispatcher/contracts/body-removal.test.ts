@@ -164,7 +164,6 @@ test('a body is refused if undeclared fields could hide in it, but values are no
   ])
     assert.throws(() => remove(schema, sent!), { code: 'BODY_INVALID', message });
   for (const sent of ['{"id":"1"}', '{"id":1,"owner":null}', '']) assert.equal(remove(schema, sent), sent);
-  assert.equal(remove(exported(z.string()), 'plain text'), 'plain text');
   assert.throws(() => remove(exported(libraries.zod!.tagged), '[{"kind":"c","id":1}]'), /body\[0\] matches no alt/);
   const deep = `${'{"id":1,"children":['.repeat(5000)}${']}'.repeat(5000)}`;
   assert.throws(() => remove(exported(zTree), deep), /is nested deeper than 512 levels/);
@@ -175,6 +174,20 @@ test('a tombstone keeps its declared fields, and loses a body that does not fit'
   const bodyOf = (body: unknown) =>
     new DataMessage(boundary.message(encodeMessage({ type: Type.RESPONSE, flags: Flag.REMOVED }, body)), 0).text();
   assert.deepEqual([bodyOf(row), bodyOf('deleted')], ['{"id":1}', '']);
+});
+
+test('the schema decides whether plain text is a string, and its shape does not', () => {
+  const sent = (schema: object, body: unknown) => {
+    const message = encodeMessage({ type: Type.RESPONSE }, body, { key: 'k', contentType: 'text/plain' });
+    const boundary = new Boundary(schema);
+    return new DataMessage(boundary.message(boundary.message(message)), 0);
+  };
+  for (const text of ['plain text', '1.10', 'null', '{"a":1}', '"quoted"', 'größer']) {
+    const message = sent(exported(z.string()), text);
+    assert.deepEqual([message.json(), message.isJson, message.key, message.contentType], [text, true, 'k', '']);
+  }
+  assert.equal(sent(exported(z.string()), { toJSON: () => 'encoded' }).json(), 'encoded');
+  for (const schema of [{ type: 'number' }, { enum: [1, 2] }]) assert.equal(sent(schema, '1').json(), 1);
 });
 
 test('a sender states its body only if its library removes undeclared fields', () => {
@@ -200,6 +213,36 @@ test('check refuses a role filter that reads a removed field', () => {
     assert.match(errors(filter), /reads body\.items\[…\]\.owner/);
   assert.match(errors('body.owner == 1', { consume: ['log'] }), /reads body\.owner/);
   assert.equal(errors('body.owner == 1', { subscribe: [3] }), '');
+  for (const filter of ['body.all(name, name != "owner")', 'size(body) == 3', '!(claims.sub in body)'])
+    assert.match(errors(filter), /reads body\[…\],/);
+  assert.equal(errors('size(body.items) > 0 && body.more.all(name, name != "owner") && size(body.id) > 0'), '');
+});
+
+test('check refuses a role filter that depends on an attribute which is removed with its field', () => {
+  const errors = (kind: string, filter: string, more: object = {}) => {
+    const access = { roles: { user: { subscribe: ['notes'], filter } } };
+    const services = { notes: { code: 1, kind, body: exported(zRow) } };
+    return errorsOf({ services: [{ name: 'notes', ...more }], access }, { services }).join();
+  };
+  const source = { source: { command: ['notes'] } };
+  for (const filter of [
+    '!has(attrs.internal)',
+    '!exists(attrs["internal"])',
+    '!("internal" in attrs)',
+    'has(attrs.internal) == false',
+    'has(attrs.internal) ? false : true',
+    'attrs.all(name, name != "internal")',
+    'attrs.size() == 1',
+  ]) {
+    for (const more of [source, {}]) assert.match(errors('events', filter, more), /this filter reads attrs/, filter);
+    assert.equal(errors('push', filter), '');
+  }
+  // A provider may set an attribute of its own, and these filters match nothing without it.
+  for (const filter of ['attrs.team != "a"', 'key == "a" || has(attrs.team) && attrs.team == "a"']) {
+    assert.equal(errors('events', filter), '');
+    assert.match(errors('events', filter, source), /reads attrs\.team/);
+  }
+  assert.equal(errors('events', '!has(attrs.id)', source), '');
 });
 
 test('check refuses a source for a body without a JSON Schema', () => {

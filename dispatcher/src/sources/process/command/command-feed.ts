@@ -3,6 +3,7 @@ import { LOAD_WAIT, retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
 import type { BudgetQueue } from '../budget-queue.js';
+import { declaresText } from '../declared-body.js';
 import { parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { Feed, type FeedOutput, type FeedReader } from '../feed/feed.js';
@@ -17,7 +18,7 @@ import { SourceError, Timeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
 import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
-import { sendLine } from './response.js';
+import { type LineResponse, responseOf, sendLine } from './response.js';
 
 /** Exit codes above this one stand for a signal. */
 const KILLED = 128;
@@ -159,9 +160,9 @@ export class CommandFeed implements FeedReader {
     const { context, statistics } = this.parts;
     statistics.messages++;
     if (selection === undefined) {
-      const body = this.service.contractBody === undefined ? line : this.admit(line);
-      if (body === undefined) return feed.handled();
-      const sending = sendLine(outlet.subscription, line, this.wait, body);
+      const response = this.service.contractBody === undefined ? responseOf(line) : this.admit(line);
+      if (response === undefined) return feed.handled();
+      const sending = sendLine(outlet.subscription, response, this.wait);
       outlet.lineSent();
       feed.handled();
       return sending && feed.waitFor(sending);
@@ -183,12 +184,14 @@ export class CommandFeed implements FeedReader {
   }
 
   /** Returns what the contract leaves of a plain line, or undefined if the line is skipped. */
-  private admit(line: Uint8Array): Uint8Array | undefined {
+  private admit(line: Uint8Array): LineResponse | undefined {
     if (line.every((byte) => byte <= 0x20)) return undefined;
-    const value = parseDocument(line)?.text ?? TEXT + Buffer.from(line).toString();
+    const value =
+      (declaresText(this.service) ? undefined : parseDocument(line)?.text) ?? TEXT + Buffer.from(line).toString();
     const body = this.outlet.admitMessage('', value);
     if (body === undefined) return undefined;
-    return body === value ? line : Buffer.from(body[0] === TEXT ? '' : body);
+    if (declaresText(this.service)) return { body: Buffer.from(body), options: { json: true } };
+    return responseOf(line, body === value ? line : Buffer.from(body[0] === TEXT ? '' : body));
   }
 
   /** Ends the stream with the exit code, unless the command has failed and is meant to keep running. */

@@ -1,5 +1,6 @@
 import { defaultSessionLimits } from '@trunkline/proto/internal';
-import type { CommandServiceDefinition } from '../../kinds/command.js';
+import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
+import { declaresText } from '../declared-body.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { readBody } from '../network/transport.js';
@@ -75,7 +76,8 @@ export class CommandPass implements Pass {
   }
 
   private accept(text: string | undefined, hasOutput: boolean): string | undefined {
-    const { each, body, missing } = this.target.service;
+    const { service } = this.target;
+    const { each, body, missing } = service;
     if (text === '' && each !== undefined) {
       // A blank line is how psql prints NULL, which is the aggregate of no rows.
       if (!hasOutput && missing !== 'empty')
@@ -83,7 +85,8 @@ export class CommandPass implements Pass {
       this.pages.push({ text: '' });
       return undefined;
     }
-    const document = text === undefined ? undefined : parseDocument(Buffer.from(text));
+    const isText = declaresText(service) && !selectsItems(service);
+    const document = text === undefined || isText ? undefined : parseDocument(Buffer.from(text));
     if (document === undefined && (text === undefined || (each ?? body) !== undefined)) return 'the output is not JSON';
     const page = { text: document?.text ?? TEXT + text };
     this.pages.push(page);

@@ -6,7 +6,7 @@ import { fillArguments } from './arguments.js';
 import { Launcher, requestVariables } from './launcher.js';
 import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
-import { sendLine } from './response.js';
+import { responseOf, sendLine } from './response.js';
 
 export interface CommandTemplate {
   readonly command: string;
@@ -65,10 +65,10 @@ async function forward({ stdout, exited }: RunningCommand, subscription: Subscri
   try {
     const splitter = new LineSplitter(defaultSessionLimits.maxMessage);
     for await (const chunk of stdout) {
-      for (const line of splitter.push(chunk)) await sendLine(subscription, line, wait);
+      for (const line of splitter.push(chunk)) await sendLine(subscription, responseOf(line), wait);
     }
     const rest = splitter.rest();
-    if (rest !== undefined) await sendLine(subscription, rest);
+    if (rest !== undefined) await sendLine(subscription, responseOf(rest));
     subscription.end(await exited);
   } catch (error) {
     if (subscription.over) return;

@@ -118,7 +118,7 @@ export class Feed {
     output.setProblem(undefined);
   }
 
-  /** Notes that the upstream begins anew within the connection, as a command does that reconnects by itself. */
+  /** Notes that the upstream starts over within the connection, as a command does that reconnects by itself. */
   startOver(): void {
     if (this.hasMessages) this.opened(false);
   }

@@ -2,6 +2,7 @@ import { writeJson } from '@trunkline/proto/internal';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import { declaresTable } from '../../kinds/selection.js';
 import { accountOf } from '../credentials.js';
+import { declaresText } from '../declared-body.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { type Effect, effectAfter } from '../failures.js';
@@ -313,13 +314,15 @@ export class EventStream implements FeedReader {
     const { hooks, url, header } = connection;
     const { client, service, topics } = this;
     const info = { contentType: header('content-type') ?? '', isBinary: false, url, header };
-    const document = hooks.decode(data, service.stream === 'sse' ? { ...info, event } : info);
-    if (document === null) return undefined;
-    const error = this.judge(document, connection);
+    const decoded = hooks.decode(data, service.stream === 'sse' ? { ...info, event } : info);
+    if (decoded === null) return undefined;
+    const error = this.judge(decoded, connection);
     if (error !== undefined) return error.ending;
+    const isUnselected = service.messages === undefined && !hooks.has('message');
+    const document = isUnselected && !hooks.has('decode') && declaresText(service) ? undefined : decoded;
     let items: (Item | Misfit)[] | undefined;
     if (document !== undefined) items = hooks.has('message') ? hooks.message(document) : this.selector.select(document);
-    else if (service.messages === undefined && !hooks.has('message') && textOf(data) !== undefined) {
+    else if (isUnselected && textOf(data) !== undefined) {
       items = [{ topic: undefined, key: '', body: TEXT + textOf(data) }];
     } else if (isKeepalive(textOf(data), client.definition.keepalives)) return undefined;
     else items = [unreadable('a message is not JSON; if it has no data, list it in "keepalives"')];

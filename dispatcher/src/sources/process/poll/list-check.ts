@@ -28,6 +28,10 @@ export class ListCheck {
     const isItem = (member: Member) => selector.isItem(member, document);
     const failure = `the response reports an error instead of a list at ${each}`;
     if (looksForErrors && each.startsWith('/*') && isErrorObject(value)) return failure;
+    // GraphQL replaces the items and fields that it fails to resolve with null.
+    const isLost = (member: Member) =>
+      member.value === null || !isItem(member) || selector.bodyOf(member, value) === null;
+    if (looksForErrors && reportsError(value) && members.some(isLost)) return `${failure}; ${ADVICE}`;
     if (looksForErrors && reportsFailure(document, each, members, isItem)) return `${failure}; ${ADVICE}`;
     const list = each.endsWith('/*') ? new Pointer(each.slice(0, -2)).first(value) : undefined;
     // `*` takes the members of any object for items, and an array can mix items with elements that `where` excludes.
@@ -52,8 +56,6 @@ function reportsFailure(
   isItem: (member: Member) => boolean,
 ): boolean {
   if (lacksPart(value, new Pointer(each).steps, false)) return true;
-  // GraphQL replaces the items and fields that it fails to resolve with null.
-  if (reportsError(value) && !members.every((member) => member.value !== null && isItem(member))) return true;
   const isError = (member: Member) => reportsError(member.value) && (!isItem(member) || isBareError(member));
   return members.some(isError) && members.every((member) => isError(member) || !isItem(member));
 }
