@@ -45,11 +45,7 @@ export class ClaimIndex {
   }
 
   add(claim: Claim): void {
-    for (const code of claim.codes) {
-      const claims = this.byCode.get(code);
-      if (claims === undefined) this.byCode.set(code, [claim]);
-      else claims.push(claim);
-    }
+    for (const code of claim.codes) this.byCode.getOrInsert(code, []).push(claim);
   }
 
   of(code: number): readonly Claim[] {

@@ -45,7 +45,7 @@ export class Ledger {
       for (const claim of claims) {
         for (const code of claim.codes) {
           const tenure = claim.held ? this.ensure(code, claim.runner) : this.find(code, claim.runner);
-          if (tenure !== undefined) seen.set(tenure, [...(seen.get(tenure) ?? []), { node, at, claim }]);
+          if (tenure !== undefined) seen.getOrInsert(tenure, []).push({ node, at, claim });
         }
       }
     }
@@ -128,7 +128,7 @@ export class Ledger {
     const known = this.find(code, runner);
     if (known !== undefined) return known;
     const tenure = new Tenure(runner);
-    this.tenures.set(code, [...(this.tenures.get(code) ?? []), tenure]);
+    this.tenures.getOrInsert(code, []).push(tenure);
     return tenure;
   }
 

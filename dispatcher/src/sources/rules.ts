@@ -10,6 +10,7 @@ import { type Problems, TemplateCheck } from './template-check.js';
 
 const sharedKinds = kinds.filter(({ source }) => source !== undefined);
 const serviceKinds = kinds.filter(({ source }) => source === undefined);
+const namesOf = (some: readonly SourceKind[]): string[] => some.map(({ name }) => name);
 
 const listed = (words: readonly string[]): string =>
   words.length === 1 ? words[0]! : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
@@ -25,11 +26,8 @@ export function checkSources(problems: Problems, root: Dictionary, files: FileCh
   for (const [name, source] of Object.entries(asDictionary(root.sources))) {
     sources.set(name, isObject(source) ? checkSource(problems, ['sources', name], source) : undefined);
     for (const keys of FILE_OPTIONS) {
-      files.check(
-        ['sources', name, ...keys],
-        keys.reduce((value, key) => asDictionary(value)[key], source),
-        String,
-      );
+      const path = keys.reduce((value, key) => asDictionary(value)[key], source);
+      files.check(['sources', name, ...keys], path, String);
     }
   }
   for (const [index, service] of asList(root.services).entries()) {
@@ -72,12 +70,7 @@ function checkAccount(problems: Problems, at: Path, service: Dictionary, shared:
 }
 
 function checkSource(problems: Problems, at: Path, given: Dictionary): SourceKind | undefined {
-  const key = onlyKey(
-    problems,
-    at,
-    given,
-    sharedKinds.map(({ name }) => name),
-  );
+  const key = onlyKey(problems, at, given, namesOf(sharedKinds));
   const kind = sharedKinds.find(({ name }) => name === key);
   if (kind === undefined) return undefined;
   checkKeys(problems, at, given, kind, 'source');
@@ -91,7 +84,7 @@ function kindOfService(
   given: Dictionary,
   sources: ReadonlyMap<string, SourceKind | undefined>,
 ): SourceKind | undefined {
-  const key = onlyKey(problems, at, given, ['name', ...serviceKinds.map(({ name }) => name)]);
+  const key = onlyKey(problems, at, given, ['name', ...namesOf(serviceKinds)]);
   const { name } = given;
   if (key !== 'name' || typeof name !== 'string') return serviceKinds.find((kind) => kind.name === key);
   if (!sources.has(name)) {
@@ -114,11 +107,8 @@ function checkKeys(problems: Problems, at: Path, given: Dictionary, kind: Source
     const owners = kinds.filter((each) => Object.hasOwn(each[level]?.options ?? {}, key));
     if (owners.length === 0 || owners.includes(kind)) continue;
     const advice = key === 'when' || Object.hasOwn(snapshotOptions, key) ? '; a feed has it in "messages"' : '';
-    problems.report(
-      [...at, key],
-      `this option applies only to ${listed(owners.map(({ title }) => title))}${advice}`,
-      'key',
-    );
+    const titles = listed(owners.map(({ title }) => title));
+    problems.report([...at, key], `this option applies only to ${titles}${advice}`, 'key');
   }
   for (const [key, { traits }] of Object.entries(kind[level]!.options)) {
     if (traits.isRequired && given[key] === undefined) problems.report(at, `the required key "${key}" is missing`);

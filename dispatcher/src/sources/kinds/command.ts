@@ -35,23 +35,20 @@ export const command = {
   service: {
     options,
     check(problems, at, given, templates) {
-      for (const name of ['missing', 'timeout', 'saveResults']) {
-        if (given.every === undefined && name in given) problems.report([...at, name], 'requires "every"', 'key');
+      const refuse = (names: readonly string[], problem: string) => {
+        for (const name of names) if (name in given) problems.report([...at, name], problem, 'key');
+      };
+      if (given.every === undefined) {
+        refuse(['missing', 'timeout', 'saveResults'], 'requires "every"');
+        if (given.key === undefined) refuse(['removed'], 'requires "key"');
+      } else {
+        refuse(['silence', ...Object.keys(lineOptions)], 'cannot be combined with "every"');
+        if ((given.each === undefined) !== (given.key === undefined))
+          problems.report(at, 'set "each" and "key" together');
       }
       if ('maxSavedAge' in given && given.saveResults !== true)
         problems.report([...at, 'maxSavedAge'], 'requires "saveResults"');
-      if (given.every === undefined) {
-        if (given.removed !== undefined && given.key === undefined)
-          problems.report([...at, 'removed'], 'requires "key"', 'key');
-      } else if (given.silence !== undefined)
-        problems.report([...at, 'silence'], 'cannot be combined with "every"', 'key');
-      else if ((given.each === undefined) !== (given.key === undefined))
-        problems.report(at, 'set "each" and "key" together');
       checkSnapshots(problems, at, given, {});
-      for (const name of Object.keys(lineOptions)) {
-        if (given.every !== undefined && name in given)
-          problems.report([...at, name], 'cannot be combined with "every"', 'key');
-      }
       if (Array.isArray(given.command)) templates.command([...at, 'command'], given.command);
     },
     hasKeys: ({ key }) => key !== undefined,

@@ -79,15 +79,8 @@ export const keepalives = list(
 export const when = match('Values that a message must have, by pointer. Other messages are ignored.');
 
 /** Whether the options of a feed declare a table, from which keys can be removed. */
-export const declaresTable = ({
-  removed,
-  snapshot,
-  snapshotStart,
-}: {
-  removed?: unknown;
-  snapshot?: unknown;
-  snapshotStart?: unknown;
-} = {}): boolean => (removed ?? snapshot ?? snapshotStart) !== undefined;
+export const declaresTable = (messages: Partial<Record<'removed' | 'snapshot' | 'snapshotStart', unknown>> = {}) =>
+  (messages.removed ?? messages.snapshot ?? messages.snapshotStart) !== undefined;
 
 /** @param source The entry in `sources`, whose module can supply the keys. */
 export function checkSnapshots(problems: Problems, at: Path, messages: unknown, source: Dictionary): void {

@@ -1,4 +1,4 @@
-import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
+import { defaultSessionLimits } from '@trunkline/proto/internal';
 import { LOAD_WAIT, retryBackoff } from '../../../options/tables/streams.js';
 import { backoffDelay } from '../../../queues/groups/backoff.js';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
@@ -18,7 +18,7 @@ import { SourceError, Timeout } from '../source.js';
 import { type Commands, describeExit, type Run } from './commands.js';
 import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
-import { type LineResponse, responseOf, sendLine } from './response.js';
+import { isTooLarge, type LineResponse, responseOf, sendLine } from './response.js';
 
 /** Exit codes above this one stand for a signal. */
 const KILLED = 128;
@@ -39,8 +39,6 @@ export class CommandFeed implements FeedReader {
   private readonly selection: { readonly selector: Selector; readonly topics: Topics } | undefined = undefined;
   private wait: LineWait | undefined = undefined;
   private readonly startsSnapshot: ((line: unknown) => boolean) | undefined;
-  /** The command that has been started before the stream was accepted. */
-  private first: Run | undefined = undefined;
   /** Whether the command has printed a line directly after a start, such as a greeting or current values. */
   private beginsWithOutput = false;
 
@@ -48,9 +46,9 @@ export class CommandFeed implements FeedReader {
     private readonly service: CommandServiceDefinition,
     private readonly outlet: Outlet,
     private readonly parts: CommandParts,
-    first?: Run,
+    /** The command that has been started before the stream was accepted. */
+    private first?: Run | undefined,
   ) {
-    this.first = first;
     const [isStart, matches] = [compileMatch(service.snapshotStart), compileMatch(service.when)];
     this.startsSnapshot = service.snapshotStart && ((line) => isStart(line) && matches(line));
     if (selectsItems(service)) {
@@ -144,8 +142,7 @@ export class CommandFeed implements FeedReader {
       if (rest !== undefined && end.exit <= KILLED) await deliver(rest);
       return end;
     } catch (error) {
-      if (!(error instanceof RangeError || (error instanceof TrunklineError && error.code === 'MESSAGE_TOO_LARGE')))
-        throw error;
+      if (!isTooLarge(error)) throw error;
       if (!outlet.hasWorked || service.retry === false)
         outlet.subscription.end({ code: 'MESSAGE_TOO_LARGE', message: error.message });
       throw new SourceError(error.message);

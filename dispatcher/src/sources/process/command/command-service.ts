@@ -1,4 +1,4 @@
-import { defaultSessionLimits, TrunklineError } from '@trunkline/proto/internal';
+import { defaultSessionLimits } from '@trunkline/proto/internal';
 import type { Subscription } from '@trunkline/publisher';
 import { LOAD_WAIT } from '../../../options/tables/streams.js';
 import type { RunningCommand } from '../io.js';
@@ -6,7 +6,7 @@ import { fillArguments } from './arguments.js';
 import { Launcher, requestVariables } from './launcher.js';
 import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
-import { responseOf, sendLine } from './response.js';
+import { isTooLarge, responseOf, sendLine } from './response.js';
 
 export interface CommandTemplate {
   readonly command: string;
@@ -54,14 +54,12 @@ export class CommandService {
   }
 }
 
-function waitForKeys(subscription: Subscription): LineWait {
-  subscription.reportLoading!(true);
-  return new LineWait(LOAD_WAIT, () => subscription.reportLoading!(false, true));
-}
-
 /** Sends each output line of a command as a response, then ends the stream with the exit code. Never rejects. */
 async function forward({ stdout, exited }: RunningCommand, subscription: Subscription): Promise<void> {
-  const wait = subscription.isTable ? waitForKeys(subscription) : undefined;
+  if (subscription.isTable) subscription.reportLoading!(true);
+  const wait = subscription.isTable
+    ? new LineWait(LOAD_WAIT, () => subscription.reportLoading!(false, true))
+    : undefined;
   try {
     const splitter = new LineSplitter(defaultSessionLimits.maxMessage);
     for await (const chunk of stdout) {
@@ -72,9 +70,10 @@ async function forward({ stdout, exited }: RunningCommand, subscription: Subscri
     subscription.end(await exited);
   } catch (error) {
     if (subscription.over) return;
-    const tooLarge =
-      error instanceof RangeError || (error instanceof TrunklineError && error.code === 'MESSAGE_TOO_LARGE');
-    subscription.end({ code: tooLarge ? 'MESSAGE_TOO_LARGE' : 'HANDLER_FAILED', message: (error as Error).message });
+    subscription.end({
+      code: isTooLarge(error) ? 'MESSAGE_TOO_LARGE' : 'HANDLER_FAILED',
+      message: (error as Error).message,
+    });
   } finally {
     wait?.stop();
   }

@@ -39,8 +39,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
   ) {
     const { context, statistics, permit } = setting;
     this.limits = limitsOf(service);
-    const commands = new Commands(service, setting);
-    this.commands = commands;
+    this.commands = new Commands(service, setting);
     this.queue = new BudgetQueue(new Budget(context.clock, NO_BUDGET, permit), setting);
     const fetcher: Fetcher<CommandServiceDefinition> = {
       context,
@@ -52,7 +51,7 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
         this.checkParams(params);
         return paramsText(params) ?? '{}';
       },
-      begin: (target) => new CommandPass(commands, target, fetcher),
+      begin: (target) => new CommandPass(this.commands, target, fetcher),
     };
     this.poller = new Poller(fetcher, setting);
   }

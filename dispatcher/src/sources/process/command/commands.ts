@@ -66,7 +66,8 @@ export class Commands {
         this.waiting.delete(turn);
         if (error === undefined) {
           this.triage.start(turn);
-          resolve(this.startCounted(outlet.subscription.params));
+          this.starting++;
+          resolve(this.start(outlet.subscription.params).finally(() => this.starting--));
         } else {
           this.triage.delete(turn);
           reject(error);
@@ -91,11 +92,6 @@ export class Commands {
       else if (launcher.isStopping) return;
       else turn(new TrunklineError('LIMIT_EXCEEDED', `already running ${maxProcesses} commands`));
     }
-  }
-
-  private startCounted(params: unknown): Promise<Run> {
-    this.starting++;
-    return this.start(params).finally(() => this.starting--);
   }
 
   /** @throws TrunklineError REFUSED if the command cannot be started. */

@@ -38,7 +38,9 @@ export class Launcher {
 
   /** @throws TrunklineError REFUSED if the command cannot be started. */
   async start(program: string, args: string[], options: Pick<SpawnOptions, 'env' | 'cwd'>): Promise<RunningCommand> {
-    const command = await (this.io?.startCommand(program, args, options) ?? this.spawn(program, args, options));
+    const piped: SpawnOptions = { ...options, stdio: ['ignore', 'pipe', this.stderr] };
+    const command = await (this.io?.startCommand(program, args, options) ??
+      ProcessGroup.start(program, args, piped, this.watchdog, this.killAfterMs));
     const { stdout, stderr, exited, gone } = command;
     this.running.add(command);
     void gone.then(() => {
@@ -62,10 +64,5 @@ export class Launcher {
   /** Kills all commands synchronously, for use in a process exit handler. */
   killAll(): void {
     for (const command of this.running) if (command instanceof ProcessGroup) command.kill();
-  }
-
-  private spawn(program: string, args: string[], options: SpawnOptions): Promise<RunningCommand> {
-    const given: SpawnOptions = { ...options, stdio: ['ignore', 'pipe', this.stderr] };
-    return ProcessGroup.start(program, args, given, this.watchdog, this.killAfterMs);
   }
 }

@@ -1,4 +1,5 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import { Readable } from 'node:stream';
@@ -9,15 +10,21 @@ import type { Watchdog } from './watchdog.js';
 /** Interval for polling whether a process group is empty after its command has exited, in milliseconds. */
 const POLL_MS = 20;
 
+const REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'command not found',
+  EACCES: 'permission denied',
+  E2BIG: 'argument list too long',
+};
+
 /** A command running in its own process group, so that its child processes can be stopped with it. */
 export class ProcessGroup implements RunningCommand {
+  private readonly ending = Promise.withResolvers<void>();
+  readonly gone = this.ending.promise;
   readonly exited: Promise<Exited>;
-  readonly gone: Promise<void>;
   private readonly pid: number;
   private killTimer: NodeJS.Timeout | undefined = undefined;
   private pollTimer: NodeJS.Timeout | undefined = undefined;
   private state: 'running' | 'exited' | 'gone' = 'running';
-  private settleGone: () => void = () => {};
 
   private constructor(
     private readonly child: ChildProcess,
@@ -26,14 +33,11 @@ export class ProcessGroup implements RunningCommand {
   ) {
     this.pid = child.pid!;
     watchdog.add(this.pid);
-    this.gone = new Promise((resolve) => {
-      this.settleGone = resolve;
-    });
     this.exited = new Promise((resolve) => {
       child.once('exit', (code, signal) => {
         this.state = 'exited';
         // Stop any child processes that the command left running.
-        this.pollTimer = setInterval(() => this.poll(), POLL_MS);
+        this.pollTimer = setInterval(() => this.signal(0) || this.left(), POLL_MS);
         this.terminate();
         resolve(exitOf(code, signal));
       });
@@ -48,14 +52,14 @@ export class ProcessGroup implements RunningCommand {
     watchdog: Watchdog,
     killAfterMs: number,
   ): Promise<ProcessGroup> {
-    let child: ChildProcess;
     try {
-      child = spawn(command, args, { detached: true, ...options });
-    } catch (error) {
-      throw cannotStart(command, error);
+      const child = spawn(command, args, { detached: true, ...options });
+      if (child.pid === undefined) throw (await once(child, 'error'))[0];
+      return new ProcessGroup(child, watchdog, killAfterMs);
+    } catch (cause) {
+      const { code = '', message } = cause as NodeJS.ErrnoException;
+      throw new TrunklineError('REFUSED', `cannot start ${command}: ${REASONS[code] ?? message}`, { cause });
     }
-    if (child.pid !== undefined) return new ProcessGroup(child, watchdog, killAfterMs);
-    throw cannotStart(command, await new Promise((resolve) => child.once('error', resolve)));
   }
 
   get stdout(): Readable {
@@ -78,10 +82,6 @@ export class ProcessGroup implements RunningCommand {
   private terminate(): void {
     if (!this.signal('SIGTERM')) this.left();
     else this.killTimer ??= setTimeout(() => this.kill(), this.killAfterMs);
-  }
-
-  private poll(): void {
-    if (!this.signal(0)) this.left();
   }
 
   /** Sends SIGKILL to the group without waiting for the processes to exit. */
@@ -107,18 +107,8 @@ export class ProcessGroup implements RunningCommand {
     clearTimeout(this.killTimer);
     clearInterval(this.pollTimer);
     this.watchdog.remove(this.pid);
-    this.settleGone();
+    this.ending.resolve();
   }
-}
-
-function cannotStart(command: string, error: unknown): TrunklineError {
-  const { code, message } = error as NodeJS.ErrnoException;
-  const reasons: Readonly<Record<string, string>> = {
-    ENOENT: 'command not found',
-    EACCES: 'permission denied',
-    E2BIG: 'argument list too long',
-  };
-  return new TrunklineError('REFUSED', `cannot start ${command}: ${reasons[code ?? ''] ?? message}`, { cause: error });
 }
 
 function exitOf(code: number | null, signal: NodeJS.Signals | null): Exited {

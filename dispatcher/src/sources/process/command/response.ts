@@ -44,6 +44,10 @@ function isAttribute(value: unknown): value is AttributeValue {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
 }
 
+/** Whether a line is too long for `LineSplitter` or for the session. */
+export const isTooLarge = (error: unknown): error is Error =>
+  error instanceof RangeError || (error instanceof TrunklineError && error.code === 'MESSAGE_TOO_LARGE');
+
 /** Returns false under backpressure. */
 function respond(subscription: Subscription, { body, options }: LineResponse): boolean {
   try {
