@@ -230,11 +230,11 @@ test('an edge without the contract refuses a role whose filter reads a removed f
       stream.live();
     });
     const seen: string[] = [];
-    const subscribe = () =>
-      client
-        .subscribe(12, {}, (message) => void seen.push(message.text()))
-        .on('end', ({ code }) => void seen.push(code))
-        .on('error', () => {});
+    const subscribe = () => {
+      const subscription = client.subscribe(12, {}, (message) => void seen.push(message.text()));
+      subscription.on('end', ({ code }) => void seen.push(code));
+      subscription.on('error', () => {});
+    };
     subscribe();
     await advance();
     for (const body of [ADA, { id: 2 }]) send(body);
