@@ -1,4 +1,4 @@
-/* Reads the object of a dialog anew. Each function rejects unless that is still the object which the page has shown. */
+/* Reads the object of a dialog again. Each function rejects unless that is still the object which the page has shown. */
 import { act } from './dispatcher.js';
 import type { GridAnswer } from './grid.js';
 import type { ConnectionRow, GroupRow, QueueRow, SessionRow } from './rows.js';

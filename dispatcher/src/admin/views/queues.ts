@@ -34,7 +34,7 @@ export const queues = {
     ),
     amqpName: text('Name of the queue for AMQP clients.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
     id: integer('ID of the queue in the store.', ({ entry }) => entry.queue.id),
-    instance: integer('Changes when the queue is declared anew or loaded by another process.', ({ entry, instances }) =>
+    instance: integer('Changes when the queue is declared again or loaded by another process.', ({ entry, instances }) =>
       instances.of(entry.queue),
     ),
     declaredBy: text(

@@ -23,7 +23,7 @@ test('a request with the instance of a session does not reach the session that h
   assert.deepEqual(await ask(made, { do: 'kick', session: id, instance: successor.instance }), { kicked: true });
 });
 
-test('a request with the instance of a queue or group does not reach one that was declared anew', async (t) => {
+test('a request with the instance of a queue or group does not reach one that was declared again', async (t) => {
   const server = await InProcessDaemon.start(t, []);
   const [client, provider] = [await connect(server.address, quiet), await connectProvider(server.address, quiet)];
   t.after(() => Promise.all([client.close(), provider.close()]));
