@@ -114,22 +114,14 @@ export function changedSources(before?: SourcesDefinition, after?: SourcesDefini
         { service, source: 'source' in service ? sources[service.source]! : service },
       ]),
     );
-  const next = setupsOf(after);
-  const changed = {
-    edited: new Set<number>(),
-    removed: new Set<number>(),
-    restarted: new Set<number>(),
-    outdated: new Set<number>(),
+  const [previous, next] = [setupsOf(before), setupsOf(after)];
+  const edited = [...previous.keys()].filter((code) => !sameValue(previous.get(code), next.get(code)));
+  const removedOr = (test: (previous: Setup, next: Setup) => boolean) =>
+    new Set(edited.filter((code) => !next.has(code) || test(previous.get(code)!, next.get(code)!)));
+  return {
+    edited: new Set(edited),
+    removed: new Set(edited).difference(next),
+    restarted: removedOr((setup, fresh) => !keepsRunning(setup, fresh)),
+    outdated: new Set(next.keys()).difference(previous).union(removedOr(changesValues)),
   };
-  const previous = setupsOf(before);
-  for (const code of next.keys()) if (!previous.has(code)) changed.outdated.add(code);
-  for (const [code, setup] of previous) {
-    const fresh = next.get(code);
-    if (sameValue(setup, fresh)) continue;
-    changed.edited.add(code);
-    if (fresh === undefined) changed.removed.add(code);
-    if (fresh === undefined || changesValues(setup, fresh)) changed.outdated.add(code);
-    if (fresh === undefined || !keepsRunning(setup, fresh)) changed.restarted.add(code);
-  }
-  return changed;
 }

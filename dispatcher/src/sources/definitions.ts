@@ -38,7 +38,6 @@ export const reservedCodes = (sources: readonly ConfiguredSource[] = []): number
 export const sourceProviders = (isCluster: boolean): 'dynamic' | string[] =>
   isCluster ? 'dynamic' : [SOURCES_PROVIDER];
 
-/** Replaces every secret in a text. */
 export function withoutSecrets(text: string, secrets: readonly string[]): string {
   return secrets.reduce((result, secret) => result.replaceAll(secret, '(hidden)'), text);
 }

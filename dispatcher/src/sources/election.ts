@@ -36,7 +36,6 @@ export interface Claim {
   readonly credentials?: number | undefined;
 }
 
-/** Claims by service code. */
 export class ClaimIndex {
   private readonly byCode = new Map<number, Claim[]>();
 

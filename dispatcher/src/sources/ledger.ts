@@ -34,7 +34,8 @@ class Tenure {
 export class Ledger {
   /** Called when a pause begins, is extended or is lifted. */
   onPause = () => {};
-  private readonly tenures = new Map<number, Tenure[]>();
+  /** By service code and runner. */
+  private readonly tenures = new Map<number, Map<string, Tenure>>();
   /** The latest lifting of a pause, by service code. */
   private readonly resumed = new Map<number, number>();
 
@@ -44,7 +45,7 @@ export class Ledger {
     for (const { node, at, claims } of reports) {
       for (const claim of claims) {
         for (const code of claim.codes) {
-          const tenure = claim.held ? this.ensure(code, claim.runner) : this.find(code, claim.runner);
+          const tenure = claim.held ? this.ensure(code, claim.runner) : this.tenures.get(code)?.get(claim.runner);
           if (tenure !== undefined) seen.getOrInsert(tenure, []).push({ node, at, claim });
         }
       }
@@ -52,7 +53,7 @@ export class Ledger {
     let hasPaused = false;
     for (const [code, tenures] of this.tenures) {
       let hasEnded = false;
-      for (const tenure of tenures) {
+      for (const tenure of tenures.values()) {
         const claims = seen.get(tenure) ?? [];
         const holders = claims.filter(({ claim }) => claim.held).map(({ node }) => node);
         if (holders.length + tenure.holders.length === 0) continue;
@@ -69,14 +70,14 @@ export class Ledger {
         tenure.endedAt = now;
         hasEnded = true;
       }
-      if (hasEnded) this.prune(code, tenures);
+      if (hasEnded) this.prune(tenures);
     }
     if (hasPaused) this.onPause();
   }
 
   /** Returns what the other runners of the codes leave to a runner, or undefined if there have been none. */
   handoverFor(runner: string, codes: readonly number[], now: number): payload.SourceHandover | undefined {
-    const others = codes.flatMap((code) => this.tenures.get(code) ?? []).filter((each) => each.runner !== runner);
+    const others = codes.flatMap((code) => this.tenuresOf(code)).filter((each) => each.runner !== runner);
     if (others.length === 0) return undefined;
     const remaining = (until: number) => Math.max(0, Math.ceil(until - now));
     const pauseMs = remaining(others.reduce((until, each) => Math.max(until, each.pausedUntil), 0));
@@ -91,7 +92,7 @@ export class Ledger {
   pauses(now: number): Map<number, number> {
     const pauses = new Map<number, number>();
     for (const [code, tenures] of this.tenures) {
-      const rest = Math.max(...tenures.map(({ pausedUntil }) => pausedUntil)) - now;
+      const rest = Math.max(...tenures.values().map(({ pausedUntil }) => pausedUntil)) - now;
       if (rest > 0) pauses.set(code, rest);
     }
     return pauses;
@@ -114,22 +115,18 @@ export class Ledger {
   resume(code: number, resumed: number): void {
     if (resumed <= this.resumedOf(code)) return;
     this.resumed.set(code, resumed);
-    for (const tenure of this.tenures.get(code) ?? []) {
+    for (const tenure of this.tenuresOf(code)) {
       if (tenure.resumed < resumed) Object.assign(tenure, { pausedUntil: 0, pace: 0, resumed });
     }
     this.onPause();
   }
 
-  private find(code: number, runner: string): Tenure | undefined {
-    return this.tenures.get(code)?.find((tenure) => tenure.runner === runner);
+  private tenuresOf(code: number): Tenure[] {
+    return [...(this.tenures.get(code)?.values() ?? [])];
   }
 
   private ensure(code: number, runner: string): Tenure {
-    const known = this.find(code, runner);
-    if (known !== undefined) return known;
-    const tenure = new Tenure(runner);
-    this.tenures.getOrInsert(code, []).push(tenure);
-    return tenure;
+    return this.tenures.getOrInsert(code, new Map()).getOrInsertComputed(runner, () => new Tenure(runner));
   }
 
   /** Returns true if the claim extends the pause by more than the time that a report can take. */
@@ -148,12 +145,11 @@ export class Ledger {
    * Keeps the current tenures, the latest ended ones and the one with the longest pause. Unused tenures fill the free
    * places, because a runner that has been told of one assumes an empty bucket until it gets another handover.
    */
-  private prune(code: number, tenures: readonly Tenure[]): void {
-    const ended = tenures.filter(({ holders }) => holders.length === 0);
+  private prune(tenures: Map<string, Tenure>): void {
+    const ended = [...tenures.values()].filter(({ holders }) => holders.length === 0);
     const latest = ended.sort((a, b) => +b.isUsed - +a.isUsed || b.endedAt - a.endedAt).slice(0, MAX_ENDED);
-    const longest = tenures.reduce((a, b) => (b.pausedUntil > a.pausedUntil ? b : a));
-    const isKept = (each: Tenure) =>
-      each.holders.length > 0 || latest.includes(each) || (each === longest && each.pausedUntil > 0);
-    this.tenures.set(code, tenures.filter(isKept));
+    const longest = tenures.values().reduce((a, b) => (b.pausedUntil > a.pausedUntil ? b : a));
+    const isKept = (each: Tenure) => latest.includes(each) || (each === longest && each.pausedUntil > 0);
+    for (const each of ended) if (!isKept(each)) tenures.delete(each.runner);
   }
 }

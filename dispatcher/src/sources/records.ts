@@ -1,7 +1,7 @@
 // What dispatchers keep for sources. They cannot read the records of runners, which are encrypted.
 
 /** Maximum length of a record's data, in characters. */
-export const MAX_RECORD_DATA = 24 * 1024;
+const MAX_RECORD_DATA = 24 * 1024;
 /** The same for the record with the poll results of a service. */
 export const MAX_RESULTS_DATA = 256 * 1024;
 /** The data of such a record without any result. Empty data would mean that a message has left it out. */

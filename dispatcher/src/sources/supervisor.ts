@@ -10,7 +10,6 @@ import { type SourcesDefinition, withoutSecrets } from './definitions.js';
 import { readErrorOutput } from './error-output.js';
 import { SourceModules } from './modules/source-modules.js';
 
-/** A message from the dispatcher to its sources process. */
 export type ToSourcesProcess =
   | {
       readonly type: 'start';
@@ -20,7 +19,6 @@ export type ToSourcesProcess =
   | { readonly type: 'update'; readonly definition: SourcesDefinition }
   | { readonly type: 'ping' | 'memory low' };
 
-/** A message from the sources process to its dispatcher. */
 export type FromSourcesProcess =
   | { readonly type: 'ready' | 'pong' }
   | { readonly type: 'memory'; readonly usage: ProcessUsage }
@@ -207,16 +205,13 @@ export class SourcesProcess {
     const { child } = this;
     this.child = undefined;
     if (child?.pid === undefined) return;
-    this.stopping = new Promise((resolve) => {
-      const timer = setTimeout(() => child.kill('SIGKILL'), STOP_MS);
-      child.once('exit', () => {
-        clearTimeout(timer);
-        // A process that a command left behind may still hold the pipe open.
-        child.stderr?.destroy();
-        resolve();
-      });
-      child.kill('SIGTERM');
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_MS);
+    this.stopping = new Promise((resolve) => child.once('exit', resolve)).then(() => {
+      clearTimeout(timer);
+      // A process that a command left behind may still hold the pipe open.
+      child.stderr?.destroy();
     });
+    child.kill('SIGTERM');
   }
 }
 

@@ -5,7 +5,6 @@ import type { Rule } from '../params/rule.js';
 import { always, fieldNamesOf, typesOf } from '../params/shape.js';
 import { TEMPLATE_FIELD, TIME_FORMATS, timeFieldOf } from './template-fields.js';
 
-/** Collects the problems of a configuration file. */
 export interface Problems {
   report(at: Path, message: string, place?: 'value' | 'key'): void;
   warn?(at: Path, message: string): void;

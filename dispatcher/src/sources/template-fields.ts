@@ -9,7 +9,6 @@ const TIME_FIELD = new RegExp(`^${TIME}$`);
 
 /** Matches `{name}`, or `{{name}}`, which is the escape for a literal `{name}`. */
 export const TEMPLATE_FIELD = new RegExp(String.raw`\{\{${NAME}\}\}|\{${NAME}\}`, 'g');
-/** Matches a text that consists of one field. */
 export const WHOLE_FIELD = new RegExp(String.raw`^\{${NAME}\}$`);
 
 /** Escapes the fields in a text, so that a template reproduces the text literally. */

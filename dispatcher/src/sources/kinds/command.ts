@@ -2,7 +2,7 @@ import { list } from '../../options/containers.js';
 import { duration, integer, string } from '../../options/values.js';
 import type { ServiceOf, SourceKind } from './kind.js';
 import { checkSnapshots, keepalives, snapshotOptions, stateOptions, when } from './selection.js';
-import { secretStrings } from './values.js';
+import { refuseKeys, secretStrings } from './values.js';
 
 export const COMMAND_TIMEOUT = '1m';
 
@@ -35,9 +35,7 @@ export const command = {
   service: {
     options,
     check(problems, at, given, templates) {
-      const refuse = (names: readonly string[], problem: string) => {
-        for (const name of names) if (name in given) problems.report([...at, name], problem, 'key');
-      };
+      const refuse = (names: string[], problem: string) => refuseKeys(problems, at, given, names, problem);
       if (given.every === undefined) {
         refuse(['missing', 'timeout', 'saveResults'], 'requires "every"');
         if (given.key === undefined) refuse(['removed'], 'requires "key"');

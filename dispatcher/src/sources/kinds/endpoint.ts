@@ -11,8 +11,6 @@ import { checkRules, errors } from './errors.js';
 import { oauth, oauthSecrets } from './oauth.js';
 import { ENCODE_CREDENTIALS, headerName, secretStrings } from './values.js';
 
-export { address } from './values.js';
-
 /** Headers that belong to the connection or to the polling logic. */
 const RESERVED_HEADERS =
   /^(host|connection|keep-alive|upgrade|expect|content-length|transfer-encoding|if-none-match)$/i;
@@ -105,8 +103,8 @@ function urlProblem(value: unknown, scheme: string): string | undefined {
   if (/\{[\w.-]+\}/.test(value.split('?')[0]!)) {
     return 'the URL of a source cannot contain params; use them in the "source" of a service';
   }
-  const protocol = URL.canParse(value) ? new URL(value).protocol : '';
-  if (protocol === '' && new RegExp(`^${scheme}s?://`, 'i').test(value)) {
+  const protocol = URL.parse(value)?.protocol;
+  if (protocol === undefined && new RegExp(`^${scheme}s?://`, 'i').test(value)) {
     return value.includes('@')
       ? `is not a valid URL; ${ENCODE_CREDENTIALS}`
       : 'must be a URL with a valid host and port';

@@ -4,11 +4,11 @@ import type { ValueOf } from '../../options/option.js';
 import { choice, duration, flag, integer, nonEmpty, plain, rate } from '../../options/values.js';
 import { type Problems, paramsOf, type TemplateCheck } from '../template-check.js';
 import { bodyFormatOf } from './body-format.js';
-import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
+import { checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import { checkRules, serviceErrors } from './errors.js';
 import type { ServiceOf, SourceKind } from './kind.js';
-import { checkSnapshots, feedOptions, keepalives, locations, MAX_SAVED_AGE, stateOptions } from './selection.js';
-import { pointer } from './values.js';
+import { checkSnapshots, feedOptions, keepalives, locations, stateOptions } from './selection.js';
+import { address, pointer, refuseKeys, TEN_YEARS } from './values.js';
 
 export const DEFAULT_MAX_PAGES = 100;
 
@@ -39,7 +39,7 @@ const sourceOptions = {
   ).default(100),
   keepalives,
   saveResults: flag('The default of `saveResults` for the polled services of this source.').with({ default: false }),
-  maxSavedAge: duration('The default of `maxSavedAge` for the services of this source.', MAX_SAVED_AGE),
+  maxSavedAge: duration('The default of `maxSavedAge` for the services of this source.', TEN_YEARS),
 };
 type Values = ValueOf<typeof sourceOptions>;
 
@@ -107,13 +107,8 @@ const ONLY_FOR_STREAMS = [...Object.keys(feedOptions), 'until'];
 function checkMode(problems: Problems, at: Path, given: Dictionary, source: Dictionary): void {
   const { stream, every, once, each, key, batch, next, topic, messages } = given;
   const report = (message: string, ...keys: string[]) => problems.report([...at, ...keys], message);
-  for (const name of (stream === undefined ? ONLY_FOR_STREAMS : ONLY_FOR_POLLS).filter((name) => name in given)) {
-    problems.report(
-      [...at, name],
-      stream === undefined ? 'requires "stream"' : 'cannot be combined with "stream"',
-      'key',
-    );
-  }
+  if (stream === undefined) refuseKeys(problems, at, given, ONLY_FOR_STREAMS, 'requires "stream"');
+  else refuseKeys(problems, at, given, ONLY_FOR_POLLS, 'cannot be combined with "stream"');
   if ('resumes' in given && stream !== 'sse') problems.report([...at, 'resumes'], 'requires "stream": "sse"', 'key');
   if (stream !== undefined) {
     if (source.module === undefined && (topic === undefined) !== (asDictionary(messages).topic === undefined)) {

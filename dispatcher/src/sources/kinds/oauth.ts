@@ -3,7 +3,7 @@ import { asDictionary, type Dictionary } from '../../options/json.js';
 import type { Out } from '../../options/option.js';
 import { choice, duration, durationOrZero, matching, nonEmpty, plain, string } from '../../options/values.js';
 import { requireCondition, responseConditions } from './errors.js';
-import { address, headerName, secretStrings } from './values.js';
+import { address, headerName, secretStrings, TEN_YEARS } from './values.js';
 
 export const JWT_GRANT = 'urn:ietf:params:oauth:grant-type:jwt-bearer';
 
@@ -26,9 +26,6 @@ const jwt = section('Sends a signed [JWT assertion](source-reference.md#signed-a
   ).having({ defaultText: 'by the type of the key' }),
 });
 
-/** Ten years, in ms. No timer runs for a token's lifetime. */
-const MAX_LIFETIME = 3650 * 86_400_000;
-
 const place = (text: string) =>
   matching(`^(/([^~/]|~[01])*)+$|${headerName.pattern}`, 'a header name or a JSON Pointer', text);
 
@@ -43,7 +40,7 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
   headers: secretStrings('Headers of the token request.', 'The value of the header.'),
   refreshTokenLifetime: duration(
     'Time after which an unused refresh token lapses. It is renewed after half of this time, also without subscribers.',
-    MAX_LIFETIME,
+    TEN_YEARS,
   ).having({ defaultText: 'as the server states' }),
   jwt,
   token: place(

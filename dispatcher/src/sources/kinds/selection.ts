@@ -4,10 +4,7 @@ import { either, list, section } from '../../options/containers.js';
 import { asDictionary, type Dictionary, type Path } from '../../options/json.js';
 import { choice, duration, flag, matching, nonEmpty } from '../../options/values.js';
 import type { Problems } from '../template-check.js';
-import { match, pointer } from './values.js';
-
-/** Ten years, in ms. No timer runs for the age of a result. */
-export const MAX_SAVED_AGE = 3650 * 86_400_000;
+import { match, pointer, refuseKeys, TEN_YEARS } from './values.js';
 
 const LOCATION = 'a JSON Pointer such as "/id", or "#" for the name of the item';
 const location = (text: string) => matching('^(#|\\$?(/([^~/]|~[01])*)*)$', LOCATION, text);
@@ -44,11 +41,10 @@ export const stateOptions = {
   ).having({ defaultText: 'as in the source, or `false`' }),
   maxSavedAge: duration(
     'Maximum [age](running-sources.md#age-of-saved-results) of a saved result that a stream receives.',
-    MAX_SAVED_AGE,
+    TEN_YEARS,
   ).having({ defaultText: 'as in the source, or none' }),
 };
 
-/** The options by which a feed declares its snapshots. */
 export const snapshotOptions = {
   snapshotStart: match(
     'Values by pointer of the message that begins a new [snapshot](source-reference.md#snapshots) of a table.',
@@ -86,11 +82,9 @@ export const declaresTable = (messages: Partial<Record<'removed' | 'snapshot' | 
 export function checkSnapshots(problems: Problems, at: Path, messages: unknown, source: Dictionary): void {
   const given = asDictionary(messages);
   if ((given.key ?? source.module) !== undefined) return;
-  for (const name of Object.keys(snapshotOptions))
-    if (name in given) problems.report([...at, name], 'requires "key"', 'key');
+  refuseKeys(problems, at, given, Object.keys(snapshotOptions), 'requires "key"');
 }
 
-/** The options of a source that pushes messages. */
 export const feedOptions = {
   topic: nonEmpty('a string', "Template of a stream's topic, spelled as in the feed's messages.").having({
     isTemplate: true,

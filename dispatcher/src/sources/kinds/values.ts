@@ -1,8 +1,16 @@
 // Types of options that several kinds of source use.
 import { dictionary } from '../../options/containers.js';
-import { asDictionary, isObject } from '../../options/json.js';
+import { asDictionary, type Dictionary, isObject, type Path } from '../../options/json.js';
 import type { Schema } from '../../options/option.js';
 import { matching, nonEmpty, plain, string } from '../../options/values.js';
+import type { Problems } from '../template-check.js';
+
+/** The limit of a duration for which no timer runs, in ms. */
+export const TEN_YEARS = 3650 * 86_400_000;
+
+export function refuseKeys(problems: Problems, at: Path, given: Dictionary, names: string[], problem: string): void {
+  for (const name of names) if (name in given) problems.report([...at, name], problem, 'key');
+}
 
 /** Values that a message must have, by JSON Pointer. */
 export type MessageMatch = Readonly<Record<string, unknown>>;
@@ -22,7 +30,6 @@ function isCondition(given: unknown): boolean {
   return Object.keys(given).length === 1 && ('not' in given ? isValues(given.not) : typeof given.exists === 'boolean');
 }
 
-/** Conditions by name. */
 const conditions = (text: string, names: Schema, example: string) =>
   dictionary(text, plain<unknown>('A value, a list of alternatives, {"not": VALUES} or {"exists": BOOLEAN}.'), names)
     .with({ title: `an object such as ${example}` })

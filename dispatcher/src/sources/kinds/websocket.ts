@@ -2,10 +2,10 @@ import { list } from '../../options/containers.js';
 import { asDictionary } from '../../options/json.js';
 import type { ValueOf } from '../../options/option.js';
 import { duration, integer, nonEmpty, plain } from '../../options/values.js';
-import { address, checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
+import { checkEndpoint, credentialsOf, endpointOf, endpointOptions } from './endpoint.js';
 import type { ServiceOf, SourceKind } from './kind.js';
 import { checkSnapshots, feedOptions, keepalives } from './selection.js';
-import { match } from './values.js';
+import { address, match } from './values.js';
 
 /** Minimum length of a string in a login message that is treated as a secret. Shorter strings are usually keywords. */
 const MIN_LOGIN_SECRET = 16;

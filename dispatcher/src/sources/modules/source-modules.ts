@@ -8,14 +8,14 @@ const PATIENCE = 5000;
 /** Time after which a broken module is tested again if its source has no working one, in ms. */
 const RETRY_AFTER = 60_000;
 
-export interface ModuleProblem {
+interface ModuleProblem {
   readonly source: string;
   readonly message: string;
   /** Whether the module has a syntax error or a wrong export. */
   readonly isInvalid: boolean;
 }
 
-export interface ModuleEvents {
+interface ModuleEvents {
   /** A module has finished loading after `apply` has returned. */
   onChange(definition: SourcesDefinition): void;
   warn(fields: object, message: string): void;
@@ -35,10 +35,6 @@ class Probe {
     this.done = probeModule(module.path, signal).then((result) => {
       this.result = result;
     });
-  }
-
-  get problem(): string | undefined {
-    return this.result !== undefined && 'problem' in this.result ? this.result.problem : undefined;
   }
 }
 
@@ -134,11 +130,9 @@ export class SourceModules {
     }
     clearTimeout(this.retryTimer);
     if (this.working.size < modules.size) this.retryTimer = setTimeout(() => void this.retry(), RETRY_AFTER).unref();
-    const sources = Object.entries(definition.sources).map(([name, source]) => {
-      const module = modules.get(name);
-      return [name, module === undefined ? source : { ...source, module }];
-    });
-    return { ...definition, sources: Object.fromEntries(sources) };
+    const sources = { ...definition.sources };
+    for (const [name, module] of modules) sources[name] = { ...sources[name]!, module };
+    return { ...definition, sources };
   }
 
   private choose(source: string, module: ModuleDefinition): ModuleDefinition {
@@ -154,13 +148,12 @@ export class SourceModules {
     const { definition, probes } = this;
     if (definition === undefined) return;
     const retries = new Map<string, Probe>();
-    for (const [name, module] of modulesOf(definition)) {
-      if (this.working.has(name) || retries.has(module.path)) continue;
-      retries.set(module.path, new Probe(module, this.closing.signal));
-    }
+    for (const [name, module] of modulesOf(definition))
+      if (!this.working.has(name))
+        retries.getOrInsertComputed(module.path, () => new Probe(module, this.closing.signal));
     await Promise.all([...retries.values()].map(({ done }) => done));
     if (this.probes !== probes) return;
-    for (const [path, probe] of retries) if (probe.problem === undefined) probes.set(path, probe);
+    for (const [path, probe] of retries) if ('code' in probe.result!) probes.set(path, probe);
     this.events.onChange(this.withCode(definition));
   }
 }
