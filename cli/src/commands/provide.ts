@@ -68,7 +68,7 @@ async function run(input: Input): Promise<number> {
   if (command === undefined) throw new Failure(Exit.USAGE, 'provide requires a command after --');
   const codes = codesOf(input.operands[0]!);
   const service = new CommandService({ command, args }, input.duration('timeout-kill') ?? DEFAULT_KILL);
-  const killAll = () => service.killAll();
+  const killAll = () => service.launcher.killAll();
   process.on('exit', killAll);
   // npm can deliver SIGTERM twice, which must not end the drain.
   const ignore = () => {};
@@ -78,7 +78,7 @@ async function run(input: Input): Promise<number> {
   try {
     return await serve(input, codes, service, abort.signal);
   } finally {
-    await service.close();
+    await service.launcher.close();
     process.off('exit', killAll).off('SIGTERM', ignore);
     off();
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { TEXT } from '../../../dispatcher/dist/sources/process/outlet.js';
+import { TEXT } from '../../../dispatcher/dist/sources/process/declared-body.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { CENTRE, CODE, EDGE } from '../support/topologies.js';

@@ -6,8 +6,8 @@ import { Feed } from '../../../dispatcher/dist/sources/process/feed/feed.js';
 import { InitialKeys } from '../../../dispatcher/dist/sources/process/feed/initial-keys.js';
 import { Topics } from '../../../dispatcher/dist/sources/process/feed/topics.js';
 import { EventPosition } from '../../../dispatcher/dist/sources/process/http/event-position.js';
-import { MemoryState } from '../../../dispatcher/dist/sources/process/saved-state.js';
 import { SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
+import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 import type { Scenario } from './contract/scenario.js';
 import { simulateSource } from './contract/simulation.js';
 import { RecordingSubscription, SimulatedApi } from './simulated-api.js';
@@ -47,7 +47,7 @@ test('an expired event ID is dropped although other failures come between its re
 });
 
 test('a saved event ID is not used after a reload has changed the selection', () => {
-  const saved = new MemoryState();
+  const saved = new StoredState();
   new EventPosition(saved, 'request', 'wide').advance('7');
   const restores = ['wide', 'narrow'].map((each) => new EventPosition(saved, 'request', each).restore(false));
   assert.deepEqual(restores, [true, false]);
@@ -56,7 +56,7 @@ test('a saved event ID is not used after a reload has changed the selection', ()
 test('a saved event ID is used for an hour', (t) => {
   let now = 0;
   t.mock.method(Date, 'now', () => now);
-  const saved = new MemoryState();
+  const saved = new StoredState();
   new EventPosition(saved, 'request').advance('7');
   const idAfter = (minutes: number) => {
     now = minutes * 60_000;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { WebSocketServer } from 'ws';
 import { EventPosition } from '../../../dispatcher/dist/sources/process/http/event-position.js';
-import { MemoryState } from '../../../dispatcher/dist/sources/process/saved-state.js';
+import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
@@ -187,7 +187,7 @@ test('a runner with other credentials leaves nothing of a ring or a feed of chan
 });
 
 test('a saved event ID is not used with other credentials', () => {
-  const saved = new MemoryState();
+  const saved = new StoredState();
   new EventPosition(saved, 'request', '', 1).advance('7');
   const restores = [1, 2].map((credentials) => new EventPosition(saved, 'request', '', credentials).restore(false));
   assert.deepEqual(restores, [true, false]);

@@ -24,7 +24,7 @@ async function open({ provide, client, advance }: Topology) {
   request.respond = (body, options) => credit.respond('', {}) && respond(body, options);
   request.drained = () => credit.drained();
   const outlet = new Outlet(request, {} as HttpServiceDefinition);
-  outlet.expectState();
+  outlet.load.begin();
   /** Returns what has arrived since the last call. */
   const news = async () => {
     await advance(200);

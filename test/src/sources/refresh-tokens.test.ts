@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RefreshTokens } from '../../../dispatcher/dist/sources/process/network/refresh-token.js';
-import { MemoryState } from '../../../dispatcher/dist/sources/process/saved-state.js';
+import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 import { SimulatedClients, settled, TOKEN_URL } from './simulated-clients.js';
 
 const grant = (token = 'refresh-0', more = {}) => ({
@@ -37,7 +37,7 @@ class RotatingServer {
 
 test('runners continue from the saved refresh token, until another one is configured', async () => {
   const server = new RotatingServer();
-  const saved = new MemoryState();
+  const saved = new StoredState();
   const [first, second] = [server.runner(), server.runner()];
   const [one, two] = [first.open(grant(), saved), second.open(grant(), saved)];
   assert.deepEqual([await first.tokenOf(one), await second.tokenOf(two)], ['access-1', 'access-2']);
@@ -50,7 +50,7 @@ test('runners continue from the saved refresh token, until another one is config
 
 test('an access token is used only after its refresh token is stored', async () => {
   const runner = new RotatingServer().runner();
-  const saved = new MemoryState();
+  const saved = new StoredState();
   let stored = () => {};
   saved.save = () =>
     new Promise((resolve) => {
@@ -65,7 +65,7 @@ test('an access token is used only after its refresh token is stored', async () 
 test('a slow rotation survives the timeout and a reload, and the next request waits for it', async () => {
   const server = new RotatingServer();
   const runner = server.runner();
-  const saved = new MemoryState();
+  const saved = new StoredState();
   const release = server.hold();
   const old = runner.open({ ...grant(), timeout: '1s' }, saved);
   const abandoned = assert.rejects(runner.tokenOf(old), /no access token within 1 s/);
@@ -82,7 +82,7 @@ test('a slow rotation survives the timeout and a reload, and the next request wa
 test('a runner that stops waits for a rotation, and starts no other', async () => {
   const server = new RotatingServer();
   const runner = server.runner();
-  const saved = new MemoryState();
+  const saved = new StoredState();
   const release = server.hold();
   const client = runner.open(grant(), saved);
   void runner.tokenOf(client);
@@ -100,7 +100,7 @@ test('a runner that stops waits for a rotation, and starts no other', async () =
 test('two sources with one refresh token share its successors, also after a restart', async () => {
   const server = new RotatingServer();
   const runner = server.runner();
-  const states = [new MemoryState(), new MemoryState()];
+  const states = [new StoredState(), new StoredState()];
   const clients = states.map((saved) => runner.open(grant(), saved));
   assert.deepEqual(await Promise.all(clients.map((client) => runner.tokenOf(client))), ['access-1', 'access-1']);
   const alone = server.runner();
@@ -120,7 +120,7 @@ test('a refresh token with a known lifetime is renewed without requests, also af
     [{}, { refreshTokenLifetime: '30d' }, 0],
   ] as const) {
     runner.answer = () => ({ access_token: 'access', refresh_token: `refresh-${runner.forms.length}`, ...stated });
-    const [saved, options] = [new MemoryState(), { oauth: { ...grant().oauth, ...configured } }];
+    const [saved, options] = [new StoredState(), { oauth: { ...grant().oauth, ...configured } }];
     const first = runner.open(options, saved);
     await runner.tokenOf(first);
     first.close();

@@ -5,13 +5,13 @@ import {
 } from '@trunkline/dispatcher/internal';
 import { silentLog, Timers } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
-import { Budget } from '../../../dispatcher/dist/sources/process/budget.js';
 import { HttpSource } from '../../../dispatcher/dist/sources/process/http/http-source.js';
 import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';
-import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
 import { Outlet } from '../../../dispatcher/dist/sources/process/outlet.js';
+import { UNLIMITED } from '../../../dispatcher/dist/sources/process/permit.js';
 import type { ResultRecord } from '../../../dispatcher/dist/sources/process/result-record.js';
 import { SourceError, SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
+import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 
 /** A subscription that records what a source sends, and has credit for a given number of responses. */
 export class RecordingSubscription {
@@ -136,12 +136,13 @@ export class SimulatedApi {
       };
     };
     this.statistics = new SourceStatistics('api', context);
-    const client = new Client(definition, {
+    this.source = new HttpSource(definition, {
       context: { ...context, io: { transport } as SourceIo },
       statistics: this.statistics,
-      budget: new Budget(this.clock, definition.budget),
+      permit: UNLIMITED,
+      saved: new StoredState(),
+      results: this.results,
     });
-    this.source = new HttpSource(client, this.results);
   }
 
   subscribe(id: number, service = 0): RecordingSubscription {

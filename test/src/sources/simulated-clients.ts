@@ -5,8 +5,8 @@ import { parseDocument } from '../../../dispatcher/dist/sources/process/document
 import { Hooks } from '../../../dispatcher/dist/sources/process/hooks.js';
 import type { SourceIo } from '../../../dispatcher/dist/sources/process/io.js';
 import { Client } from '../../../dispatcher/dist/sources/process/network/client.js';
-import { MemoryState, type SavedState } from '../../../dispatcher/dist/sources/process/saved-state.js';
 import { type SourceContext, SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
+import { StoredState } from '../../../dispatcher/dist/sources/process/stored-state.js';
 import { definitionOf } from './harness.js';
 
 export const TOKEN_URL = 'http://127.0.0.1/token';
@@ -48,7 +48,7 @@ export class SimulatedClients {
     io: { transport: this.transport } as SourceIo,
   };
 
-  open(options: object, saved: SavedState = new MemoryState(), previous?: Client): Client {
+  open(options: object, saved: StoredState = new StoredState(), previous?: Client): Client {
     const { context } = this;
     const definition = sourceWith(options);
     return new Client(definition, {
@@ -59,7 +59,7 @@ export class SimulatedClients {
   }
 
   prepare(client: Client): ReturnType<Client['prepare']> {
-    return client.prepare({ method: 'GET', url: 'http://127.0.0.1/', headers: {} }, Hooks.none(this.context));
+    return client.prepare({ method: 'GET', url: 'http://127.0.0.1/', headers: {} }, new Hooks(this.context));
   }
 
   async tokenOf(client: Client): Promise<string> {

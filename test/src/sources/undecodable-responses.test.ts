@@ -12,7 +12,7 @@ const ruleTo = (action: string) => JSON.parse(`[{"headers":{"content-type":"text
 /** A source whose module decodes only JSON. */
 function apiWith(source: object, answer: () => SimulatedAnswer, service = {}): SimulatedApi {
   const api = new SimulatedApi({ budget: '100/1s', ...source }, { every: '10s', ...service });
-  const hooks = Hooks.none(api.source.client.context);
+  const hooks = new Hooks(api.source.client.context);
   const decode = hooks.decode.bind(hooks);
   hooks.decode = (bytes, info) => {
     const document = decode(bytes, info);

@@ -4,7 +4,9 @@ import { silentLog } from '@trunkline/proto/internal';
 import { connect } from '@trunkline/publisher';
 import type { ServerOptions } from 'ws';
 import type { WebSocketServiceDefinition } from '../../../dispatcher/dist/sources/kinds/websocket.js';
+import { createContext } from '../../../dispatcher/dist/sources/process/context.js';
 import { SourceRunner } from '../../../dispatcher/dist/sources/process/runner.js';
+import { SourceStatistics } from '../../../dispatcher/dist/sources/process/source.js';
 import { Topic, TopicGroup } from '../../../dispatcher/dist/sources/process/websocket/topic-group.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
@@ -85,7 +87,8 @@ test('reconnecting never stops, and subscribers see stale, a gap, and live with 
 });
 
 test('an unsubscribe message that is waiting when the connection is lost is not sent on the next one', () => {
-  const group = new TopicGroup(undefined);
+  const context = createContext(silentLog, () => []);
+  const group = new TopicGroup(undefined, { context, statistics: new SourceStatistics('feed', context) });
   const topicOf = (name: string) => new Topic(name, 'ticker', {} as WebSocketServiceDefinition, undefined, group);
   const [kept, removed] = [topicOf('A'), topicOf('B')];
   const nextMessage = () => {

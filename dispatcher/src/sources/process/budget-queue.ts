@@ -3,7 +3,7 @@ import { BAN_PAUSE, type Budget } from './budget.js';
 import type { Verdict } from './error-rules.js';
 import { Line } from './line.js';
 import type { Outlet } from './outlet.js';
-import { SourceError, type SourceSetting, Timeout } from './source.js';
+import { SourceError, type SourceParts, Timeout } from './source.js';
 import { Triage } from './triage.js';
 
 /** Maximum number of requests that wait for the budget, apart from polls. */
@@ -37,7 +37,7 @@ export class BudgetQueue {
 
   constructor(
     readonly budget: Budget,
-    parts: Pick<SourceSetting, 'context' | 'statistics'>,
+    parts: SourceParts,
   ) {
     this.nextTurn = new Timeout(parts.context.timers, () => this.admit());
     this.triage = new Triage<Spender>(this.waiting, parts, '"budget"');

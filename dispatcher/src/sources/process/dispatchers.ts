@@ -179,10 +179,8 @@ export class Dispatchers implements Sharing {
     return this.inTime(async () => {
       await Promise.all(stakes.map(({ saved }) => saved.idle()));
       const records = stakes.flatMap(({ saved }) => saved.records);
-      await this.store(
-        records,
-        stakes.flatMap(({ results }) => [...results.values()]),
-      );
+      const results = stakes.flatMap((stake) => [...stake.results.values()]);
+      await this.store(records, results);
     });
   }
 

@@ -5,11 +5,10 @@ import type { MessageMatch } from '../kinds/values.js';
 import type { Document } from './document.js';
 import { compileMatch, Pointer, scalarText } from './pointer.js';
 import { type Header, type Pause, requestedPause, waitOf } from './rate-limit.js';
+import { excerptOf } from './source.js';
 
 /** Statuses which mean that the request itself is wrong, unless it has worked before. */
 const REFUSALS = [400, 404, 410, 414, 422];
-/** Maximum length of an error text from the source, in characters. */
-const MAX_ERROR_TEXT = 160;
 
 type Meaning = 'data' | 'empty';
 
@@ -118,7 +117,7 @@ export class ErrorRules {
     const place = rule.headers === undefined ? '' : ` in the header ${Object.keys(rule.headers).join(' and ')}`;
     const problem =
       text !== undefined
-        ? `the source reported: ${this.redact(text).slice(0, MAX_ERROR_TEXT).toWellFormed()}`
+        ? `the source reported: ${excerptOf(this.redact(text))}`
         : status === undefined || status < 300
           ? `the source reported an error${place}`
           : `the source answered ${status}${place && ` with an error${place}`}`;

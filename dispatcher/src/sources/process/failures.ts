@@ -1,7 +1,8 @@
 // What a failure means for a stream, for every kind of source.
 import type { Backoff } from '../../options/backoff.js';
+import type { SourceRequest } from '../module.js';
 import type { Verdict } from './error-rules.js';
-import { networkError, type SourceRequest } from './network/transport.js';
+import { networkError } from './network/transport.js';
 
 /** The options of a service that decide whether its request may be sent again. */
 export interface Repeatable {
@@ -68,7 +69,6 @@ export function shownReason({ kind, perUser, batch, topic }: Sharing, reason: st
   return details.length === 0 ? reason : `${source}: ${problem}: (hidden)`;
 }
 
-/** Returns the verdict for an exception of a request or connection. */
 export function verdictOf(error: unknown, what?: string): Verdict {
   const { message, isUnreachable } = networkError(error, what);
   return { action: 'retry', problem: message, isUnreachable };

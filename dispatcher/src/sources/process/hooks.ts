@@ -1,19 +1,17 @@
 // The module of a source: hooks that each replace one stage of the pipeline.
 import { isObject } from '../../options/json.js';
-import type { SourceHooks, SourceModuleContext } from '../module.js';
+import type { SourceHooks, SourceModuleContext, SourceRequest } from '../module.js';
 import type { ModuleDefinition } from '../module-code.js';
 import { Document, encodePart, parseDocument } from './document.js';
 import { ModuleInstance } from './modules/instance.js';
-import type { SourceRequest } from './network/transport.js';
 import type { Item } from './selector.js';
-import { type SourceContext, SourceError } from './source.js';
+import { excerptOf, type SourceContext, SourceError } from './source.js';
 
-/** Maximum length of the message of an exception, in characters. */
-const MAX_ERROR_TEXT = 160;
 const NO_HOOKS: SourceHooks = {};
 
 /** What the source provides to its module. */
-export interface ModuleHost {
+interface ModuleHost {
+  readonly module: ModuleDefinition;
   readonly given: SourceModuleContext;
   /** Limits the time that the module has to start. */
   inTime<T>(start: () => Promise<T>): Promise<T>;
@@ -24,32 +22,26 @@ export interface ModuleHost {
 /** Calls the hooks of a module. Every method throws a SourceError if its hook fails. */
 export class Hooks {
   private instance: ModuleInstance | undefined = undefined;
-  private starting: Promise<void> | undefined = undefined;
+  private starting: Promise<unknown> | undefined = undefined;
 
-  private constructor(
+  /** @param host Undefined if there is no module. Otherwise `start` must follow. */
+  constructor(
     private readonly context: SourceContext,
-    private readonly origin?: { readonly module: ModuleDefinition; readonly host: ModuleHost },
+    private readonly host?: ModuleHost,
   ) {}
-
-  static none(context: SourceContext): Hooks {
-    return new Hooks(context);
-  }
-
-  static async create(module: ModuleDefinition, context: SourceContext, host: ModuleHost): Promise<Hooks> {
-    const hooks = new Hooks(context, { module, host });
-    await hooks.start();
-    return hooks;
-  }
 
   private get hooks(): SourceHooks {
     return this.instance?.hooks ?? NO_HOOKS;
   }
 
-  private async start(): Promise<void> {
-    const { module, host } = this.origin!;
+  async start(): Promise<this> {
+    const host = this.host!;
     const instance = new ModuleInstance(host.given, (error) => host.failed(this.failure('the module', error).message));
-    await host.inTime(() => instance.start(module).catch((error) => Promise.reject(this.failure('the module', error))));
+    await host.inTime(() =>
+      instance.start(host.module).catch((error) => Promise.reject(this.failure('the module', error))),
+    );
     this.instance = instance;
+    return this;
   }
 
   has(name: keyof SourceHooks): boolean {
@@ -120,7 +112,7 @@ export class Hooks {
 
   private failure(what: string, error: unknown): SourceError {
     const text = error instanceof Error ? error.message : typeof error === 'string' ? error : 'no message';
-    const message = `${what} failed: ${this.context.redact(text).slice(0, MAX_ERROR_TEXT).toWellFormed()}`;
+    const message = `${what} failed: ${excerptOf(this.context.redact(text))}`;
     return Object.assign(new SourceError(message), { cause: error });
   }
 }

@@ -8,7 +8,6 @@ export interface Exited {
   readonly message: string;
 }
 
-/** A command that has been started. */
 export interface RunningCommand {
   readonly stdout: AsyncIterable<Uint8Array>;
   readonly stderr: AsyncIterable<Uint8Array>;

@@ -15,7 +15,7 @@ export function openSource(definition: Standalone, setting: SourceSetting): AnyS
 export function openSource(definition: SourceDefinition | Standalone, setting: SourceSetting): AnySource {
   switch (definition.kind) {
     case 'http':
-      return HttpSource.open(definition, setting);
+      return new HttpSource(definition, setting);
     case 'websocket':
       return new WebSocketSource(definition, setting);
     case 'command':

@@ -43,7 +43,6 @@ export class Pointer {
   }
 }
 
-/** Returns what one step of a pointer selects. */
 export function childrenOf(parent: unknown, step: string): Member[] {
   const found: Member[] = [];
   collect(parent, step, found);

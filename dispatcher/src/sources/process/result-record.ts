@@ -1,4 +1,4 @@
-import { createHash, hkdfSync } from 'node:crypto';
+import { hash, hkdfSync } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MAX_RESULTS_DATA, NO_RESULTS, nextVersion, resultsIdOf, type SavedRecord } from '../records.js';
 import { decrypt, encrypt } from './cipher.js';
@@ -13,7 +13,7 @@ const TIMES = '0'.repeat(2 * NAME_BYTES);
 const TIME_BYTES = 4;
 const FULL = `the results exceed ${MAX_BYTES} bytes after compression, so a restart polls the further ones again; spread the requests over several services`;
 
-const nameOf = (request: string) => createHash('sha256').update(request).digest().toString('hex', 0, NAME_BYTES);
+const nameOf = (request: string) => hash('sha256', request).slice(0, 2 * NAME_BYTES);
 const keyOf = (secret: string) => new Uint8Array(hkdfSync('sha256', secret, 'trunkline source state', 'result', 32));
 
 interface ResultEvents {

@@ -40,7 +40,6 @@ interface Shared extends Running {
   readonly source: SharedSource;
 }
 
-/** A service that is being provided. */
 interface Served {
   definition: SourceServiceDefinition;
   running: Running;
@@ -245,7 +244,7 @@ export class SourceRunner implements Reporter {
     tenure.grants.resume();
     this.dispatchers.reportSoon();
     const source = this.shared.get(id)?.source;
-    source?.client?.resumeLogins();
+    source?.client?.oauth?.resume();
     const { left, pauseMs, waitMs, pace } = source?.standing ?? NO_LIMITS;
     if (pauseMs === 0 && (pace === 0 || pace === FULL_PACE)) return;
     this.log.info({ source: id }, 'the pause of the source is lifted');
@@ -327,7 +326,7 @@ export class SourceRunner implements Reporter {
   /** Forgets the remembered results that no stream reads. Returns their size in bytes. */
   forgetUnused(): number {
     const sources = new Set([...this.services.values()].map(({ running }) => running.source));
-    return [...sources].reduce((bytes, { poller }) => bytes + (poller?.forgetUnused() ?? 0), 0);
+    return [...sources].reduce((bytes, { poller }) => bytes + (poller?.table.forgetUnused() ?? 0), 0);
   }
 
   private closeSource({ source }: Running, after: readonly Promise<void>[] = []): void {

@@ -120,7 +120,6 @@ export class SavedQuota {
     this.write(reservation.record, [...this.entries, reservation]);
   }
 
-  /** Forgets all requests. */
   reset(): void {
     this.entries = [];
     this.reservation = undefined;

@@ -1,4 +1,4 @@
-import { createHash, hkdfSync } from 'node:crypto';
+import { hash, hkdfSync } from 'node:crypto';
 import { nextVersion, type SavedRecord } from '../records.js';
 import { decrypt, encrypt } from './cipher.js';
 
@@ -7,13 +7,14 @@ const MAX_BYTES = 16 * 1024;
 /** Maximum number of values in memory. */
 const MAX_VALUES = 10_000;
 
-const shortName = (name: string) => createHash('sha256').update(name).digest('base64url').slice(0, 16);
+const shortName = (name: string) => hash('sha256', name, 'base64url').slice(0, 16);
 
 /** Named values that only the holders of a secret can find and read. This is a stored format. */
 export class SealedRecord {
   readonly id: string;
   private readonly key: Uint8Array;
-  private sealed: SavedRecord;
+  /** The record as of the last `seal` or `adopt`. */
+  current: SavedRecord;
   /** In the order of their last change. */
   private values = new Map<string, string>();
   private isChanged = false;
@@ -22,12 +23,7 @@ export class SealedRecord {
     const derived = Buffer.from(hkdfSync('sha256', secret, 'trunkline source state', purpose, 48));
     this.id = derived.toString('hex', 0, 16);
     this.key = derived.subarray(16);
-    this.sealed = { id: this.id, version: 0, data: '' };
-  }
-
-  /** The record as of the last `seal` or `adopt`. */
-  get current(): SavedRecord {
-    return this.sealed;
+    this.current = { id: this.id, version: 0, data: '' };
   }
 
   get(name: string): string | undefined {
@@ -49,7 +45,7 @@ export class SealedRecord {
    * @param date The Unix time in ms that orders the change among those of other runners.
    */
   seal(date = Date.now()): SavedRecord {
-    if (!this.isChanged) return this.sealed;
+    if (!this.isChanged) return this.current;
     this.isChanged = false;
     let room = MAX_BYTES;
     const fits = (entry: [string, string]) => {
@@ -59,16 +55,16 @@ export class SealedRecord {
       return true;
     };
     const text = JSON.stringify([...this.values].reverse().filter(fits).reverse());
-    const version = nextVersion(this.sealed.version, date);
+    const version = nextVersion(this.current.version, date);
     const data = encrypt(this.key, String(version), Buffer.from(text));
-    this.sealed = { id: this.id, version, data: data.toString('base64url') };
-    return this.sealed;
+    this.current = { id: this.id, version, data: data.toString('base64url') };
+    return this.current;
   }
 
   /** Takes the values of a newer version. Returns false if it is damaged, in which case the known values stay. */
   adopt({ version, data }: SavedRecord): boolean {
-    if (version <= this.sealed.version || data === '') return true;
-    this.sealed = { id: this.id, version, data };
+    if (version <= this.current.version || data === '') return true;
+    this.current = { id: this.id, version, data };
     try {
       const text = decrypt(this.key, String(version), Buffer.from(data, 'base64url'));
       this.values = new Map(JSON.parse(text.toString()));

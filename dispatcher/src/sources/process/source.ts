@@ -6,7 +6,7 @@ import type { Outlet } from './outlet.js';
 import type { Permit, Standing } from './permit.js';
 import type { ResultRecord } from './result-record.js';
 import type { SavedBudget } from './saved-budget.js';
-import type { SavedState } from './saved-state.js';
+import type { StoredState } from './stored-state.js';
 
 /** The environment of a source. Tests substitute a simulated clock. */
 export interface SourceContext {
@@ -34,7 +34,7 @@ export type Leave = () => void;
  * that a reload can move them to its successor in one step.
  */
 export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> {
-  /** @throws TrunklineError if the stream cannot be served. */
+  /** @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED. */
   join(service: Service, outlet: Outlet): Joined;
   /** Takes over new limits, and keeps its connections, results and schedules. Returns false for any other change. */
   renew?(definition: never): boolean;
@@ -45,11 +45,11 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   /** Missing if the kind of source polls nothing. */
   readonly poller?: {
     invalidate(service: Service, only?: { readonly params: unknown }): void;
-    forgetUnused(): number;
+    readonly table: { forgetUnused(): number };
     readonly restorer: { restoreWaiting(): void };
   };
   /** Missing if the kind of source has no logins. */
-  readonly client?: { resumeLogins(): void };
+  readonly client?: { readonly oauth: { resume(): void } | undefined };
   /** Fills the bucket, and retries the polls that have failed. */
   resetBudget?(): void;
   /** The gauges that only the source knows. */
@@ -58,14 +58,17 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   close(): void | Promise<void>;
 }
 
-/** The surroundings in which a source is opened. */
-export interface SourceSetting {
+export interface SourceParts {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
+}
+
+/** The surroundings in which a source is opened. */
+export interface SourceSetting extends SourceParts {
   /** The source of the same name that a reload replaces, whose budget and pauses still apply. */
   readonly previous?: unknown;
   readonly permit: Permit;
-  readonly saved: SavedState;
+  readonly saved: StoredState;
   readonly savedBudget?: SavedBudget;
   /** The records of the services that set `saveResults`, by code. */
   readonly results?: ReadonlyMap<number, ResultRecord>;
@@ -86,6 +89,9 @@ export class SourceError extends Error {
     super(message);
   }
 }
+
+/** Shortens an error text from an upstream or a module. */
+export const excerptOf = (text: string): string => text.slice(0, 160).toWellFormed();
 
 const MAX_BACKOFF = 300_000;
 

@@ -5,7 +5,7 @@ import { TEMPLATE_FIELD, type TimeField, timeFieldOf, WHOLE_FIELD } from '../tem
 
 const DAY = 86_400_000;
 
-export type Scalar = string | number | bigint | boolean;
+type Scalar = string | number | bigint | boolean;
 
 const isScalar = (value: unknown): value is Scalar => ['string', 'number', 'bigint', 'boolean'].includes(typeof value);
 
@@ -16,8 +16,8 @@ function scalarOf(params: unknown, name: string): Scalar {
   throw new TrunklineError('PARAMS_INVALID', `params.${name} must be a string, a number or a boolean`);
 }
 
-function fill(template: string, textOf: (name: string) => string): string {
-  return template.replaceAll(TEMPLATE_FIELD, (_, literal: string | undefined, name: string) =>
+export function fill(template: string, textOf: (name: string) => string, field = TEMPLATE_FIELD): string {
+  return template.replaceAll(field, (_, literal: string | undefined, name: string) =>
     literal === undefined ? textOf(name) : `{${literal}}`,
   );
 }

@@ -49,15 +49,12 @@ function paramsOf({ service, params, paramsSchema }: Trial): unknown {
 export async function trySource(trial: Trial): Promise<string | undefined> {
   const { definition, service, signal } = trial;
   const params = paramsOf(trial);
+  const saved = await stateOf(trial);
+  if (typeof saved === 'string') return saved;
   const base = createContext(silentLog, () => definition.secrets);
   const print = (step: string, text: string) => trial.print(step, base.redact(text));
   const context: SourceContext = { ...base, trace: print };
   const name = 'source' in service ? service.source : service.name;
-  const saved = await stateOf(trial);
-  if (typeof saved === 'string') {
-    context.timers.close();
-    return saved;
-  }
   const setting = { context, statistics: new SourceStatistics(name, context), permit: UNLIMITED, saved };
   const source = 'source' in service ? openSource(definition.sources[name]!, setting) : openSource(service, setting);
   const isPolled = 'every' in service;

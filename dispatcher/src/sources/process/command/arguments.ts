@@ -1,6 +1,6 @@
 import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { TEMPLATE_FIELD, timeFieldOf } from '../../template-fields.js';
-import { type Fields, timeOf } from '../templates.js';
+import { type Fields, fill, timeOf } from '../templates.js';
 
 /** Matches a `{name}` placeholder, or `{{name}}`, which is the escape for a literal `{name}`. */
 const placeholder = /\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}/g;
@@ -8,7 +8,6 @@ const placeholder = /\{\{([A-Za-z_][\w.-]*)\}\}|\{([A-Za-z_][\w.-]*)\}/g;
 /** Matches negative numbers, which commands do not mistake for options. */
 const number = /^-\d[\d.eE+-]*$/;
 
-/** Matches a template in which a slash precedes a placeholder. */
 const followsDirectory = /\/.*\{/s;
 
 const parentSegments = (path: string): number => path.split('/').filter((segment) => segment === '..').length;
@@ -30,9 +29,7 @@ export function fillArguments(templates: readonly string[], params: unknown, fie
   const pattern = fields === undefined ? placeholder : TEMPLATE_FIELD;
   const end = templates.indexOf('--');
   return templates.map((template, index) => {
-    const filled = template.replaceAll(pattern, (_, literal: string | undefined, name: string) =>
-      literal === undefined ? textOf(name) : `{${literal}}`,
-    );
+    const filled = fill(template, textOf, pattern);
     const isOption = filled.startsWith('-') && !template.startsWith('-') && !number.test(filled);
     if (isOption && (end < 0 || index < end)) {
       throw new TrunklineError('REFUSED', `the param for ${template} must not start with "-"`);

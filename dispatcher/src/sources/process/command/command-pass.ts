@@ -1,10 +1,9 @@
 import { defaultSessionLimits } from '@trunkline/proto/internal';
 import { type CommandServiceDefinition, selectsItems } from '../../kinds/command.js';
-import { declaresText } from '../declared-body.js';
+import { declaresText, TEXT } from '../declared-body.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { readBody } from '../network/transport.js';
-import { TEXT } from '../outlet.js';
 import type { Fetcher, Page, Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
 import { Timeout, withTimeout } from '../source.js';

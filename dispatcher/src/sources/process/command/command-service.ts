@@ -8,7 +8,7 @@ import { LineWait } from './line-wait.js';
 import { LineSplitter } from './lines.js';
 import { isTooLarge, responseOf, sendLine } from './response.js';
 
-export interface CommandTemplate {
+interface CommandTemplate {
   readonly command: string;
   /** Argument templates, with `{name}` placeholders for params. */
   readonly args: readonly string[];
@@ -19,7 +19,7 @@ export interface CommandTemplate {
  * the last subscriber leaves.
  */
 export class CommandService {
-  private readonly launcher: Launcher;
+  readonly launcher: Launcher;
 
   constructor(
     private readonly template: CommandTemplate,
@@ -42,16 +42,6 @@ export class CommandService {
     void forward(running, subscription);
     return running.stop;
   };
-
-  /** Resolves when all commands have exited. The provider must be closed first. */
-  close(): Promise<void> {
-    return this.launcher.close();
-  }
-
-  /** Kills all commands synchronously, for use in a process exit handler. */
-  killAll(): void {
-    this.launcher.killAll();
-  }
 }
 
 /** Sends each output line of a command as a response, then ends the stream with the exit code. Never rejects. */

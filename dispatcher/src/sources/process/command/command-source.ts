@@ -56,7 +56,6 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
     this.poller = new Poller(fetcher, setting);
   }
 
-  /** @throws TrunklineError REFUSED or LIMIT_EXCEEDED. */
   join(service: CommandServiceDefinition, outlet: Outlet): Leave | Promise<Leave> {
     if (service.every !== undefined) return this.poller.join(service, outlet);
     const { commands, queue, retained, setting } = this;

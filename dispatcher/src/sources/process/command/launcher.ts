@@ -3,7 +3,6 @@ import type { RunningCommand, SourceIo } from '../io.js';
 import { ProcessGroup } from './process-group.js';
 import { Watchdog } from './watchdog.js';
 
-/** The environment variables in which a command gets its request. */
 export const requestVariables = (code: number, params: string | undefined) => ({
   TRUNKLINE_PARAMS: params ?? '{}',
   TRUNKLINE_CODE: String(code),
@@ -17,9 +16,8 @@ export class Launcher {
   private readonly stopping = new Set<RunningCommand>();
   private readonly watchdog: Watchdog;
 
-  /** @param killAfterMs Delay between SIGTERM and SIGKILL when a command is stopped. */
   constructor(
-    private readonly killAfterMs: number,
+    killAfterMs: number,
     private readonly stderr: 'pipe' | 'inherit',
     private readonly io?: SourceIo,
   ) {
@@ -31,7 +29,6 @@ export class Launcher {
     return this.running.size;
   }
 
-  /** Whether a command that has been stopped has not exited yet. */
   get isStopping(): boolean {
     return this.stopping.size > 0;
   }
@@ -40,7 +37,7 @@ export class Launcher {
   async start(program: string, args: string[], options: Pick<SpawnOptions, 'env' | 'cwd'>): Promise<RunningCommand> {
     const piped: SpawnOptions = { ...options, stdio: ['ignore', 'pipe', this.stderr] };
     const command = await (this.io?.startCommand(program, args, options) ??
-      ProcessGroup.start(program, args, piped, this.watchdog, this.killAfterMs));
+      ProcessGroup.start(program, args, piped, this.watchdog));
     const { stdout, stderr, exited, gone } = command;
     this.running.add(command);
     void gone.then(() => {

@@ -3,10 +3,7 @@ export class LineSplitter {
   private parts: Uint8Array[] = [];
   private size = 0;
 
-  constructor(
-    /** Maximum line length, in bytes. */
-    private readonly maxBytes: number,
-  ) {}
+  constructor(private readonly maxLineBytes: number) {}
 
   /**
    * Returns the lines completed by this chunk.
@@ -31,11 +28,11 @@ export class LineSplitter {
   private keep(part: Uint8Array): void {
     this.parts.push(part);
     this.size += part.length;
-    if (this.size > this.maxBytes) throw new RangeError(`a line is longer than ${this.maxBytes} bytes`);
+    if (this.size > this.maxLineBytes) throw new RangeError(`a line is longer than ${this.maxLineBytes} bytes`);
   }
 
   private complete(part: Uint8Array): Uint8Array {
-    if (this.size === 0 && part.length <= this.maxBytes) return part;
+    if (this.size === 0 && part.length <= this.maxLineBytes) return part;
     this.keep(part);
     const line = Buffer.concat(this.parts, this.size);
     this.parts = [];

@@ -29,7 +29,6 @@ export class ProcessGroup implements RunningCommand {
   private constructor(
     private readonly child: ChildProcess,
     private readonly watchdog: Watchdog,
-    private readonly killAfterMs: number,
   ) {
     this.pid = child.pid!;
     watchdog.add(this.pid);
@@ -50,12 +49,11 @@ export class ProcessGroup implements RunningCommand {
     args: readonly string[],
     options: Pick<SpawnOptions, 'env' | 'cwd' | 'stdio'>,
     watchdog: Watchdog,
-    killAfterMs: number,
   ): Promise<ProcessGroup> {
     try {
       const child = spawn(command, args, { detached: true, ...options });
       if (child.pid === undefined) throw (await once(child, 'error'))[0];
-      return new ProcessGroup(child, watchdog, killAfterMs);
+      return new ProcessGroup(child, watchdog);
     } catch (cause) {
       const { code = '', message } = cause as NodeJS.ErrnoException;
       throw new TrunklineError('REFUSED', `cannot start ${command}: ${REASONS[code] ?? message}`, { cause });
@@ -81,7 +79,7 @@ export class ProcessGroup implements RunningCommand {
   /** Sends SIGTERM to the group, followed by SIGKILL after the grace period. */
   private terminate(): void {
     if (!this.signal('SIGTERM')) this.left();
-    else this.killTimer ??= setTimeout(() => this.kill(), this.killAfterMs);
+    else this.killTimer ??= setTimeout(() => this.kill(), this.watchdog.killAfterMs);
   }
 
   /** Sends SIGKILL to the group without waiting for the processes to exit. */

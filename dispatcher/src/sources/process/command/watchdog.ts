@@ -25,7 +25,8 @@ for group in $groups; do kill -s KILL -- "-$group"; done
 export class Watchdog {
   private child: ChildProcess | undefined = undefined;
 
-  constructor(private readonly graceMs: number) {}
+  /** @param killAfterMs Delay between SIGTERM and SIGKILL when a command is stopped. */
+  constructor(readonly killAfterMs: number) {}
 
   add(group: number): void {
     this.child ??= this.start();
@@ -47,7 +48,7 @@ export class Watchdog {
   }
 
   private start(): ChildProcess {
-    const seconds = String(Math.max(1, Math.ceil(this.graceMs / 1000)));
+    const seconds = String(Math.max(1, Math.ceil(this.killAfterMs / 1000)));
     // The watchdog runs in its own process group, so that it survives a signal sent to the parent's group.
     const child = spawn('/bin/sh', ['-c', script, 'trunkline-guard', seconds], {
       detached: true,

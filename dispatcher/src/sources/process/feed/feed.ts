@@ -1,7 +1,7 @@
 import type { Verdict } from '../error-rules.js';
 import { type Effect, type Repeatable, reactionTo, verdictOf } from '../failures.js';
 import type { Outlet } from '../outlet.js';
-import { type SourceContext, SourceError, type SourceStatistics, Timeout } from '../source.js';
+import { SourceError, type SourceParts, Timeout } from '../source.js';
 import { RENEWING, Renewal } from './renewal.js';
 import type { TopicState } from './topic-state.js';
 
@@ -37,9 +37,7 @@ export interface FeedReader {
   prepareRenewal?(isTable: boolean): boolean;
 }
 
-interface Setting {
-  readonly context: SourceContext;
-  readonly statistics: SourceStatistics;
+interface Setting extends SourceParts {
   readonly service: Repeatable;
   /** Time without any data after which the connection is replaced, in ms. */
   readonly silence: number | undefined;

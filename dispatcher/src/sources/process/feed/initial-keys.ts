@@ -67,7 +67,6 @@ export class InitialKeys {
     this.deadline.start(FIRST_WITHIN);
   }
 
-  /** Whether the feed has sent anything. */
   get hasBegun(): boolean {
     return this.firstAt !== undefined;
   }

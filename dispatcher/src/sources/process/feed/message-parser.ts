@@ -9,7 +9,6 @@ export interface StreamMessage {
   readonly id?: string | undefined;
 }
 
-/** Splits a response into messages. */
 export interface MessageParser {
   /** @throws SourceError if a message is too long. */
   push(chunk: Uint8Array): StreamMessage[];

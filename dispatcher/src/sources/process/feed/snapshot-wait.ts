@@ -1,4 +1,4 @@
-import { type SourceContext, type SourceStatistics, Timeout } from '../source.js';
+import { type SourceParts, Timeout } from '../source.js';
 
 /** Time after another topic's snapshot, or a start without rows, until a table stops waiting, in steps of `STEP` ms. */
 const STEPS = 10;
@@ -28,7 +28,7 @@ export class SnapshotWait {
   /** @param onOmitted Called if the feed's snapshots have had nothing for the topic. */
   constructor(
     private readonly seen: SeenSnapshots,
-    private readonly parts: { readonly context: SourceContext; readonly statistics: SourceStatistics },
+    private readonly parts: SourceParts,
     private readonly onOmitted: () => void,
   ) {
     // The state of a topic without subscribers is created by its first row, which follows the start.

@@ -2,7 +2,7 @@ import type { Retention } from '../../kinds/kind.js';
 import { declaresTable } from '../../kinds/selection.js';
 import { maxKeysOf, type Outlet } from '../outlet.js';
 import type { Item, Selection } from '../selector.js';
-import { MAX_RETAINED_BYTES, type SourceContext, type SourceStatistics } from '../source.js';
+import { MAX_RETAINED_BYTES, type SourceParts } from '../source.js';
 import { InitialKeys } from './initial-keys.js';
 import { type SeenSnapshots, SnapshotWait } from './snapshot-wait.js';
 
@@ -13,9 +13,7 @@ const WAITING = 'waiting for the current values';
 const TORN = 'the source has lost a message, and waits for its feed to send the rows again';
 
 /** What the feeds of one source share. */
-export interface FeedParts {
-  readonly context: SourceContext;
-  readonly statistics: SourceStatistics;
+export interface FeedParts extends SourceParts {
   /** The size of all messages that the source retains, in bytes. */
   readonly retained: { bytes: number };
   readonly keepalives?: readonly string[] | undefined;
@@ -268,7 +266,6 @@ export class TopicState {
     for (const outlet of [...this.outlets]) this.complete(outlet);
   }
 
-  /** Releases the values and timers. */
   close(): void {
     this.suspend();
     this.forget();

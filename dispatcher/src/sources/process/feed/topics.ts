@@ -84,7 +84,6 @@ export class Topics implements FeedOutput {
     for (const state of this.requested.values()) state.restart();
   }
 
-  /** Notes that the feed has been resumed where another process has left it. */
   continue(): void {
     for (const state of this.requested.values()) state.continue();
   }
@@ -128,7 +127,6 @@ export class Topics implements FeedOutput {
       this.deliver(items ?? [], document.text);
   }
 
-  /** Delivers the items of one message, which has the given text. */
   deliver(items: readonly (Item | Misfit)[], text = '...'): void {
     const { keepalives } = this.parts;
     const isSuspect = this.unmatched !== undefined && !isHousekeeping(text, keepalives);

@@ -2,9 +2,10 @@
 import { writeJson } from '@trunkline/proto/internal';
 import { bodyFormatOf } from '../../kinds/body-format.js';
 import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
+import type { SourceRequest } from '../../module.js';
 import { inUtf8 } from '../document.js';
-import type { Client, Response } from '../network/client.js';
-import type { SourceRequest } from '../network/transport.js';
+import type { Client } from '../network/client.js';
+import type { ResponseHead } from '../network/transport.js';
 import { scalarText } from '../pointer.js';
 import type { Target } from '../poll/poll.js';
 import { REDIRECTS } from '../rate-limit.js';
@@ -31,23 +32,16 @@ export function addressOf(
 ): Address {
   const all = { $cursor: firstCursor(service), ...fields, separator: service.batch?.separator ?? ',' };
   const body = service.post === undefined ? undefined : fillJson(service.post, params, all);
-  return {
-    url: new URL(url + fillPath(service.path, params, all)).href,
-    body: encodeBody(body, headers, fields.$keys, service.batch?.separator),
-  };
+  const address = new URL(url + fillPath(service.path, params, all)).href;
+  if (body === undefined) return { url: address, body };
+  const format = bodyFormatOf(headers);
+  if (format === 'form') return { url: address, body: formOf(body as object, fields.$keys, service.batch?.separator) };
+  return { url: address, body: format === 'text' ? String(body) : writeJson(body) };
 }
 
-function encodeBody(
-  body: unknown,
-  headers: HttpSourceDefinition['headers'],
-  keys: unknown,
-  separator: string | undefined,
-): string | undefined {
-  if (body === undefined) return undefined;
-  const format = bodyFormatOf(headers);
-  if (format !== 'form') return format === 'text' ? String(body) : writeJson(body);
+function formOf(body: object, keys: unknown, separator: string | undefined): string {
   const form = new URLSearchParams();
-  for (const [name, given] of Object.entries(body as object)) {
+  for (const [name, given] of Object.entries(body)) {
     const values = given === keys && separator !== undefined ? given.join(separator) : given;
     for (const value of [values].flat()) form.append(name, scalarText(value) ?? writeJson(value)!);
   }
@@ -73,7 +67,7 @@ export function resolve(
   what: string,
   explain = (problem: string) => problem,
 ): string {
-  const target = reference !== null && URL.canParse(reference, from) ? new URL(reference, from) : undefined;
+  const target = reference === null ? null : URL.parse(reference, from);
   if (!target?.href.startsWith(`${new URL(from).origin}/`))
     throw new SourceError(explain(`the source ${what} another origin`));
   target.hash = '';
@@ -85,7 +79,7 @@ export function resolve(
  * @throws SourceError
  */
 export function redirectOf(
-  { status, header }: Omit<Response, 'body'>,
+  { status, header }: ResponseHead,
   from: Address,
   count: number,
   client: Pick<Client, 'suspectSession'>,

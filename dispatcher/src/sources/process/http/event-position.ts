@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { Verdict } from '../error-rules.js';
-import type { SavedState } from '../saved-state.js';
+import type { StoredState } from '../stored-state.js';
 
 /** Number of consecutive rejections of an ID after which the next request omits it. */
 const MAX_REJECTIONS = 2;
@@ -38,7 +38,7 @@ export class EventPosition {
    * @param credentials Their fingerprint. An ID belongs to the account that has received it.
    */
   constructor(
-    private readonly saved: SavedState | undefined,
+    private readonly saved: StoredState | undefined,
     request: string,
     selection = '',
     private readonly credentials = 0,

@@ -20,6 +20,7 @@ const SAVE_EVERY = 600_000;
 
 /** Serves the polls and event streams of one API, within one budget. */
 export class HttpSource implements Source<HttpServiceDefinition> {
+  readonly client: Client<HttpSourceDefinition>;
   readonly poller: Poller<HttpServiceDefinition>;
   private readonly streams = new Map<string, EventStream>();
   /** The streams whose last subscriber has left, each with the timeout that forgets its saved position. */
@@ -28,35 +29,20 @@ export class HttpSource implements Source<HttpServiceDefinition> {
   private readonly retained = { bytes: 0 };
   private ownCount = 0;
 
-  constructor(
-    readonly client: Client<HttpSourceDefinition>,
-    results?: SourceSetting['results'],
-  ) {
-    this.poller = new Poller(
-      new HttpFetcher(client),
-      results && { results, permit: client.permit, saved: client.saved },
-    );
-    client.onLoginDue = () => {
+  constructor(definition: HttpSourceDefinition, setting: SourceSetting) {
+    const { context, permit, savedBudget } = setting;
+    const previous = setting.previous instanceof HttpSource ? setting.previous.client : undefined;
+    const budget = previous?.budget ?? new Budget(context.clock, definition.budget, permit, savedBudget);
+    budget.limit = definition.budget;
+    this.client = new Client(definition, { ...setting, budget, previous });
+    this.poller = new Poller(new HttpFetcher(this.client), setting);
+    this.client.onLoginDue = () => {
       this.poller.retryFailed();
       for (const { feed } of this.streams.values()) feed.retryNow();
     };
-    this.refresh = new Timeout(client.context.timers, () => this.savePositions());
+    this.refresh = new Timeout(context.timers, () => this.savePositions());
   }
 
-  static open(
-    definition: HttpSourceDefinition,
-    { context, statistics, previous, permit, saved, savedBudget, results }: SourceSetting,
-  ): HttpSource {
-    const old = previous instanceof HttpSource ? previous.client : undefined;
-    const budget = old?.budget ?? new Budget(context.clock, definition.budget, permit, savedBudget);
-    budget.limit = definition.budget;
-    return new HttpSource(
-      new Client(definition, { context, statistics, budget, permit, saved, previous: old }),
-      results,
-    );
-  }
-
-  /** @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED. */
   join(service: HttpServiceDefinition, outlet: Outlet): Leave {
     return service.stream === undefined ? this.poller.join(service, outlet) : this.joinStream(service, outlet);
   }

@@ -2,7 +2,7 @@ import Link from 'http-link-header';
 import { isObject } from '../../../options/json.js';
 import type { HttpServiceDefinition } from '../../kinds/http.js';
 import { inUtf8 } from '../document.js';
-import type { Response } from '../network/client.js';
+import type { ResponseHead } from '../network/transport.js';
 import { Pointer, scalarText } from '../pointer.js';
 import { SourceError } from '../source.js';
 
@@ -13,7 +13,6 @@ export type Paging = Exclude<HttpServiceDefinition['next'], string | undefined>;
 interface Progress {
   readonly pages: number;
   readonly items: number;
-  /** Whether the current page has no items. */
   readonly isEmpty: boolean;
   /** Whether the current page may lack `more`. */
   readonly isBare: boolean;
@@ -44,7 +43,7 @@ export function nextLinkOf(field: string | null): string | undefined | null {
  * Whether the status or the Content-Range of a list's last page states that items are missing.
  * @param before Number of pages before it.
  */
-export function isPartOfRange({ status, header }: Pick<Response, 'status' | 'header'>, before: number): boolean {
+export function isPartOfRange({ status, header }: ResponseHead, before: number): boolean {
   const [, first, last, length] = (/(\d+)-(\d+)\/(\d+)$/.exec(header('content-range') ?? '') ?? []).map(Number);
   if (length === undefined) return status === 206 && before === 0;
   return last! + 1 < length || (status === 206 && before === 0 && first !== 0);

@@ -1,10 +1,11 @@
 import type { HttpServiceDefinition } from '../../kinds/http.js';
+import type { SourceRequest } from '../../module.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { type Effect, effectAfter, verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
 import type { Response } from '../network/client.js';
-import { ReusedConnectionClosed, type SourceRequest } from '../network/transport.js';
+import { ReusedConnectionClosed } from '../network/transport.js';
 import type { Pass } from '../poll/fetcher.js';
 import type { Target } from '../poll/poll.js';
 import { SourceError } from '../source.js';
@@ -25,11 +26,14 @@ interface Decoded {
   readonly failure?: string;
 }
 
-/** The requests that fetch one complete response: its redirects and its pages. */
+/** The requests that fetch one complete response: its redirects and its pages. `step` catches the SourceErrors. */
 export class HttpPass implements Pass {
+  readonly pages;
+  readonly documents;
   minInterval = 0;
   effect: Effect = 'none';
   private readonly controller = new AbortController();
+  private readonly client;
   private readonly list: PageList;
   /** The next request. Undefined once the pass is complete. */
   private address: Address | undefined = undefined;
@@ -47,20 +51,11 @@ export class HttpPass implements Pass {
     previous: readonly HttpPage[],
     fields: Fields,
   ) {
-    this.list = new PageList(fetcher.client, target, previous, fields);
+    this.client = fetcher.client;
+    this.list = new PageList(this.client, target, previous, fields);
+    this.pages = this.list.pages;
+    this.documents = this.list.documents;
     this.address = addressOf(this.client.definition, target, fields);
-  }
-
-  private get client() {
-    return this.fetcher.client;
-  }
-
-  get pages() {
-    return this.list.pages;
-  }
-
-  get documents() {
-    return this.list.documents;
   }
 
   get isComplete(): boolean {
@@ -89,7 +84,6 @@ export class HttpPass implements Pass {
     };
   }
 
-  /** @throws SourceError */
   private async request(): Promise<Verdict | undefined> {
     const { client, list } = this;
     const { service } = this.target;
@@ -133,10 +127,7 @@ export class HttpPass implements Pass {
     return undefined;
   }
 
-  /**
-   * Returns undefined if the request is to be sent once more, as the next step.
-   * @throws SourceError
-   */
+  /** Returns undefined if the request is to be sent once more, as the next step. */
   private async exchange(request: SourceRequest): Promise<Response | undefined> {
     const { client, isResending } = this;
     const { service } = this.target;
@@ -158,7 +149,6 @@ export class HttpPass implements Pass {
     }
   }
 
-  /** @throws SourceError */
   private finishPage({ header }: Response): void {
     const interval = header('x-poll-interval') ?? '';
     if (/^\d{1,6}$/.test(interval)) this.minInterval = Number(interval) * 1000;
@@ -168,10 +158,7 @@ export class HttpPass implements Pass {
     this.address = this.list.advance();
   }
 
-  /**
-   * Returns false if the response is no redirect.
-   * @throws SourceError
-   */
+  /** Returns false if the response is no redirect. */
   private followRedirect(address: Address, response: Response): boolean {
     const redirect = redirectOf(response, address, this.redirects, this.client);
     if (redirect === undefined) return false;
@@ -188,10 +175,7 @@ export class HttpPass implements Pass {
     this.redirects = 0;
   }
 
-  /**
-   * Returns the body of a response whose meaning no rule states, or undefined if it states that there is nothing.
-   * @throws SourceError
-   */
+  /** Returns the body of a response whose meaning no rule states, or undefined if it states that there is nothing. */
   private contentOf(response: Response, { document, failure }: Decoded): Document | undefined {
     const { status, body } = response;
     const { once, each } = this.target.service;
@@ -206,10 +190,7 @@ export class HttpPass implements Pass {
     throw new SourceError(`the source answered ${status} without a body${advice}`);
   }
 
-  /**
-   * Returns the body of a response that a rule declares to be data. That of an error has only been tried as JSON so far.
-   * @throws SourceError
-   */
+  /** Returns the body of a response that a rule declares to be data. That of an error has only been tried as JSON so far. */
   private declaredData(address: Address, response: Response, hooks: Hooks, decoded: Decoded): Document {
     const { status, body } = response;
     if (body.length === 0) throw new SourceError(`the source answered ${status} without a body`);

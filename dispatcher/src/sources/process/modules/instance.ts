@@ -26,7 +26,6 @@ export class ModuleInstance {
     });
   }
 
-  /** Runs code of the module. */
   run<T>(task: () => T): T {
     return insideModule(this.onFault, task);
   }

@@ -1,5 +1,5 @@
 // The program that loads one module in a new process, and reports its code or its error. `probe.ts` starts it.
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire, registerHooks } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads';
 import { type ImportedFile, type ModuleCode, WRONG_EXPORT } from '../../module-code.js';
 import type { ProbeResult } from '../../modules/probe.js';
 
-const hashOf = (content: string | Uint8Array): string => createHash('sha256').update(content).digest('hex');
+const hashOf = (content: string | Uint8Array): string => hash('sha256', content);
 const send = (result: ProbeResult) => process.send!(result);
 
 /** Records the files that this process imports from now on, and those that they require. */
@@ -70,9 +70,8 @@ class ImportGraph {
   }
 
   private hashOf(file: string): string {
-    const hash = this.hashes.get(file) ?? hashOf(this.sources.get(file)?.source ?? readFileSync(fileURLToPath(file)));
-    this.hashes.set(file, hash);
-    return hash;
+    const content = () => this.sources.get(file)?.source ?? readFileSync(fileURLToPath(file));
+    return this.hashes.getOrInsertComputed(file, () => hashOf(content()));
   }
 }
 

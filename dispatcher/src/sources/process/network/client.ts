@@ -3,7 +3,7 @@ import { canRenew } from '../../changed-values.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import { type ErrorRule, errorRulesOf } from '../../kinds/errors.js';
 import type { OAuthDefinition } from '../../kinds/oauth.js';
-import type { SourceModuleContext } from '../../module.js';
+import type { SourceModuleContext, SourceRequest } from '../../module.js';
 import type { Budget } from '../budget.js';
 import { BudgetQueue } from '../budget-queue.js';
 import { type Document, parseDocument, textOf } from '../document.js';
@@ -11,9 +11,15 @@ import { ErrorRules, type Verdict } from '../error-rules.js';
 import { isUnrepeatable, type Repeatable } from '../failures.js';
 import { Hooks } from '../hooks.js';
 import { type Permit, UNLIMITED } from '../permit.js';
-import type { Header } from '../rate-limit.js';
-import { MemoryState, type SavedState } from '../saved-state.js';
-import { type SourceContext, SourceError, type SourceStatistics, Timeout, withTimeout } from '../source.js';
+import {
+  type SourceContext,
+  SourceError,
+  type SourceParts,
+  type SourceStatistics,
+  Timeout,
+  withTimeout,
+} from '../source.js';
+import { StoredState } from '../stored-state.js';
 import { Agents } from './agent.js';
 import { CookieJar } from './cookies.js';
 import { addToken } from './login.js';
@@ -23,8 +29,8 @@ import {
   networkError,
   nodeTransport,
   type OpenResponse,
+  type ResponseHead,
   readBody,
-  type SourceRequest,
   type Transport,
 } from './transport.js';
 
@@ -42,25 +48,21 @@ export type Reading = 'readable' | 'unreadable' | 'undecoded';
 
 const isRedirect = (status: number): boolean => status >= 300 && status < 400 && status !== 304;
 
-export interface Response {
-  readonly status: number;
-  readonly header: Header;
+export interface Response extends ResponseHead {
   readonly body: Uint8Array;
   /** Why the body of an error response has been dropped. */
   readonly defect?: SourceError;
 }
 
 /** The part of a service that affects how its responses are judged. */
-export interface OwnRules extends Repeatable {
+interface OwnRules extends Repeatable {
   readonly errors?: readonly ErrorRule[] | undefined;
 }
 
-export interface ClientParts {
-  readonly context: SourceContext;
-  readonly statistics: SourceStatistics;
+interface ClientParts extends SourceParts {
   readonly budget: Budget;
   readonly permit?: Permit;
-  readonly saved?: SavedState;
+  readonly saved?: StoredState;
   /** The client of the source that a reload replaces. */
   readonly previous?: Client | undefined;
 }
@@ -71,7 +73,7 @@ export type ConnectionContext = Partial<Pick<SourceModuleContext, 'send' | 'refu
   readonly fail?: (problem: string) => void;
 };
 
-/** Sends the requests of one source, with its credentials, TLS settings, proxy and module. */
+/** Sends the requests of one source, with its credentials, TLS settings, proxy and module. Failures are SourceErrors. */
 export class Client<Definition extends EndpointDefinition = EndpointDefinition> {
   readonly context: SourceContext;
   readonly statistics: SourceStatistics;
@@ -81,12 +83,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   private combined = new WeakMap<OwnRules, ErrorRules>();
   agents: Agents;
   readonly queue: BudgetQueue;
-  readonly saved: SavedState;
+  readonly saved: StoredState;
   readonly permit: Permit;
   /** Called when the wait after a refused login is over. */
   onLoginDue = () => {};
   private readonly transport: Transport;
-  private oauth: OAuth | undefined = undefined;
+  oauth: OAuth | undefined = undefined;
   private requester: Requester | undefined = undefined;
   /** The token of each prepared request, by its headers. A module may have moved the token or changed its scheme. */
   private readonly tokens = new WeakMap<object, AccessToken>();
@@ -96,7 +98,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
 
   constructor(
     public definition: Definition,
-    { context, statistics, budget, permit = UNLIMITED, saved = new MemoryState(), previous }: ClientParts,
+    { context, statistics, budget, permit = UNLIMITED, saved = new StoredState(), previous }: ClientParts,
   ) {
     this.context = context;
     this.statistics = statistics;
@@ -154,11 +156,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.replaceRequester(oauth && this.requesterFor(oauth));
   }
 
-  /** Ends the wait after a refused login. */
-  resumeLogins(): void {
-    this.oauth?.resume();
-  }
-
   private requesterFor({ url, form }: OAuthDefinition): Requester {
     const { context, saved } = this;
     const holder = { saved };
@@ -182,13 +179,10 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.agents.close();
   }
 
-  /**
-   * Creates an instance of the module.
-   * @throws SourceError
-   */
+  /** Creates an instance of the module. */
   async hooks({ fail, ...connection }: ConnectionContext = {}): Promise<Hooks> {
     const { context, definition } = this;
-    if (definition.module === undefined) return Hooks.none(context);
+    if (definition.module === undefined) return new Hooks(context);
     const unavailable = (name: string) => () => {
       throw new Error(`context.${name} is not available for this kind of service`);
     };
@@ -204,17 +198,15 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       ...connection,
     };
     const failed = fail ?? ((problem: string) => this.statistics.failed(problem));
-    return Hooks.create(definition.module, context, {
+    return new Hooks(context, {
+      module: definition.module,
       given,
       inTime: (start) => this.inTime('the module did not start', start),
       failed: (problem) => void (this.closing.signal.aborted || failed(problem)),
-    });
+    }).start();
   }
 
-  /**
-   * Adds the source's query, headers and token, and lets the module change the result.
-   * @throws SourceError
-   */
+  /** Adds the source's query, headers and token, and lets the module change the result. */
   async prepare(request: SourceRequest, hooks: Hooks): Promise<SourceRequest> {
     const { definition, oauth } = this;
     const token = oauth && (await this.tokenOf(oauth));
@@ -240,14 +232,12 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   /** Runs a step between paying for a request and sending it. If the step fails, the request costs nothing. */
-  async beforeSending<T>(step: Promise<T>): Promise<T> {
+  beforeSending<T>(step: Promise<T>): Promise<T> {
     const paidAt = this.context.clock.now();
-    try {
-      return await step;
-    } catch (error) {
+    return step.catch((error) => {
       this.refund(paidAt);
       throw error;
-    }
+    });
   }
 
   private refund(paidAt: number): void {
@@ -255,7 +245,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     this.queue.wake();
   }
 
-  /** @throws SourceError */
   private tokenOf(oauth: OAuth): AccessToken | Promise<AccessToken> {
     this.closing.signal.throwIfAborted();
     return oauth.current(this.requester!) ?? this.inTime('no access token', () => oauth.renewed());
@@ -267,7 +256,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
    */
   judge(
     { headers }: SourceRequest,
-    { status, header }: Omit<Response, 'body'>,
+    { status, header }: ResponseHead,
     document?: Document,
     reading: Reading = 'readable',
     service?: OwnRules,
@@ -331,10 +320,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return { ...verdict, hasNewToken, problem: this.oauth!.explain(verdict.problem) };
   }
 
-  /**
-   * Sends a request, and resolves when the headers have arrived.
-   * @throws SourceError
-   */
+  /** Sends a request, and resolves when the headers have arrived. */
   async open(request: SourceRequest, signal: AbortSignal): Promise<OpenResponse> {
     const paidAt = this.context.clock.now();
     try {
@@ -353,7 +339,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   }
 
   /** Applies the cookies of a response to the session with which its request was prepared. */
-  keepCookies({ url, headers }: SourceRequest, response: Omit<OpenResponse, 'chunks'>): void {
+  keepCookies({ url, headers }: SourceRequest, response: ResponseHead): void {
     const jar = this.tokens.get(headers)?.value;
     if (!(jar instanceof CookieJar)) return;
     jar.update(response, url, this.context.clock.now());
@@ -361,10 +347,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       this.context.hide?.(secret, `${this.statistics.name} ${index}`);
   }
 
-  /**
-   * Reads a whole response. An error response keeps its status and headers even if its body is too long or incomplete.
-   * @throws SourceError
-   */
+  /** Reads a whole response. An error response keeps its status and headers even if its body is too long or incomplete. */
   async read(response: OpenResponse, service?: OwnRules): Promise<Response> {
     const { status, header } = response;
     const mayBeData = status < 300 || this.rulesOf(service).mayRead(status);
@@ -383,10 +366,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     }
   }
 
-  /**
-   * Sends a request and reads its response within `timeout`.
-   * @throws SourceError
-   */
+  /** Sends a request and reads its response within `timeout`. */
   exchange(request: SourceRequest, signal?: AbortSignal, service?: OwnRules): Promise<Response> {
     return this.inTime('no response', async (limited) => this.read(await this.open(request, limited), service), signal);
   }
@@ -409,7 +389,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     );
     let request: SourceRequest = { method: init.method ?? 'GET', url: url.href, headers, body: init.body };
     await this.queue.turn(this.closing.signal);
-    if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, Hooks.none(this.context)));
+    if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, new Hooks(this.context)));
     this.statistics.requests++;
     const { status, header, body } = await this.exchange(request);
     this.judge(request, { status, header });

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import type * as ToughCookie from 'tough-cookie';
-import type { OpenResponse } from './transport.js';
+import type { ResponseHead } from './transport.js';
 
 /** Maximum number of cookies in a session. Further names are ignored. */
 const MAX_COOKIES = 100;
@@ -19,10 +19,8 @@ interface Cookie {
   readonly lifetime: number;
 }
 
-type CookieResponse = Pick<OpenResponse, 'cookies' | 'header'>;
-
 /** Returns the last cookie that a response sets or deletes for each name and scope (RFC 6265, section 5). */
-function changesIn({ cookies = [], header }: CookieResponse, url: string): Cookie[] {
+function changesIn({ cookies = [], header }: Omit<ResponseHead, 'status'>, url: string): Cookie[] {
   const { parse, defaultPath } = load('tough-cookie') as typeof ToughCookie;
   const { hostname, pathname } = new URL(url);
   const date = Date.parse(header('date') ?? '') || Date.now();
@@ -48,14 +46,14 @@ export class CookieJar {
   private required: readonly string[];
   private isFresh = true;
 
-  constructor(login: CookieResponse, url: string) {
+  constructor(login: Omit<ResponseHead, 'status'>, url: string) {
     this.store(changesIn(login, url), Number.POSITIVE_INFINITY);
     this.lifetimes = [...this.cookies.values()].map(({ lifetime }) => lifetime);
     this.required = [...this.cookies.keys()];
   }
 
   /** Applies the cookies of a later response. */
-  update(response: CookieResponse & { readonly status: number }, url: string, now: number): void {
+  update(response: ResponseHead, url: string, now: number): void {
     this.store(changesIn(response, url), now);
     // A cookie for a one-time message is deleted by the first page after every login, so another login would not help.
     const remaining = this.required.filter((name) => this.cookies.has(name));

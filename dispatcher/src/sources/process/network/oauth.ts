@@ -93,6 +93,7 @@ export class OAuth {
     return `${problem}; logins are paused for ${Math.ceil(this.loginWaitMs / 1000)} s, or until "trunkline resume-source"`;
   }
 
+  /** Ends the wait after a refused login. */
   resume(): void {
     this.weakBackoff = Number.NEGATIVE_INFINITY;
     if (!this.loginWait.active) return;
@@ -103,7 +104,8 @@ export class OAuth {
   /** Starts a renewal if one is due. Returns the token if a request need not wait for that. */
   current(requester: Requester): AccessToken | undefined {
     if (this.hasEnded(this.token)) this.rejected(this.token!, 'response');
-    const { token, isRejected } = this;
+    const { token } = this;
+    const isRejected = this.rejection !== undefined;
     const now = this.context.clock.now();
     if ((token === undefined || isRejected || now >= token.renewAt) && this.mayRenew) void this.startRenewal(requester);
     return token !== undefined && !isRejected && now < token.expiresAt - MIN_MARGIN / 2 ? token : undefined;
@@ -124,10 +126,6 @@ export class OAuth {
   /** Whether a session has lost a cookie. Many sites answer a request without it with their public data. */
   hasEnded(token: AccessToken | undefined): boolean {
     return token?.value instanceof CookieJar && token.value.hasEnded(this.context.clock.now());
-  }
-
-  private get isRejected(): boolean {
-    return this.rejection !== undefined;
   }
 
   /** Whether a weak rejection is the only reason to renew the token. */
@@ -157,7 +155,7 @@ export class OAuth {
     const { token, failure } = this;
     // Another 401 would hide why there is no new token.
     const isSpent =
-      this.isRejected &&
+      this.rejection !== undefined &&
       this.rejection !== 'undecoded' &&
       (failure?.cause instanceof Withheld || refusalWaitOf(this.definition) > 0);
     const isUsable = token !== undefined && !this.hasEnded(token);
@@ -325,8 +323,7 @@ class Refusal extends SourceError {
 
   constructor(definition: OAuthDefinition, answer: TokenAnswer) {
     super(describeRefusal(definition, answer));
-    const { status, header } = answer;
-    this.status = status;
-    this.pause = Number(requestedPause(status, header)) || 0;
+    this.status = answer.status;
+    this.pause = Number(requestedPause(answer.status, answer.header)) || 0;
   }
 }

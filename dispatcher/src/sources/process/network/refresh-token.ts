@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { SerialQueue } from '../../../core/serial-queue.js';
-import type { SavedState } from '../saved-state.js';
 import { type SourceContext, SourceError } from '../source.js';
+import type { StoredState } from '../stored-state.js';
 import type { CookieJar } from './cookies.js';
 
 /** A refresh token, and the number of rotations that lead to it from the configured one. */
@@ -27,7 +27,7 @@ export interface AccessToken {
 
 /** A source that uses a refresh token. */
 export interface Holder {
-  readonly saved: SavedState;
+  readonly saved: StoredState;
 }
 
 const byRunner = new WeakMap<SourceContext, RefreshTokens>();
@@ -87,37 +87,35 @@ export class RefreshToken {
    * answer has a refresh token.
    * @param reuse Returns a result that makes the request unnecessary.
    */
-  async use<T>(
+  use<T>(
     user: Holder,
     request: (text: string, rotate: (text: string) => Promise<void>) => Promise<T>,
     reuse?: () => T | undefined,
   ) {
     this.pending++;
-    try {
-      const result = this.requests.run(async () => {
-        if (this.owner.isClosed() || !this.holders.has(user)) throw new SourceError('the source was closed');
-        this.update();
-        // A source that a reload has added or renamed has saved nothing yet.
-        await this.save([user]);
-        const reused = reuse?.();
-        if (reused !== undefined) return reused;
-        const send = () => {
-          // A runner that was frozen must not replace the token that its successor has requested meanwhile.
-          const requestedAt = Date.now();
-          return request(this.newest.text, async (text) => {
-            if (text === this.newest.text) return;
-            this.newest = { rotations: this.newest.rotations + 1, text };
-            await this.save([user, ...this.holders], requestedAt);
-          });
-        };
-        return user.saved.spend?.(() => this.update().rotations, send) ?? send();
-      });
-      user.saved.hold?.(result);
-      return await result;
-    } finally {
+    const result = this.requests.run(async () => {
+      if (this.owner.isClosed() || !this.holders.has(user)) throw new SourceError('the source was closed');
+      this.update();
+      // A source that a reload has added or renamed has saved nothing yet.
+      await this.save([user]);
+      const reused = reuse?.();
+      if (reused !== undefined) return reused;
+      const send = () => {
+        // A runner that was frozen must not replace the token that its successor has requested meanwhile.
+        const requestedAt = Date.now();
+        return request(this.newest.text, async (text) => {
+          if (text === this.newest.text) return;
+          this.newest = { rotations: this.newest.rotations + 1, text };
+          await this.save([user, ...this.holders], requestedAt);
+        });
+      };
+      return user.saved.spend(() => this.update().rotations, send);
+    });
+    user.saved.hold(result);
+    return result.finally(() => {
       this.pending--;
       this.forgetIfUnused();
-    }
+    });
   }
 
   /** Undefined until the token is used with a known lifetime. */
@@ -134,7 +132,7 @@ export class RefreshToken {
     return this.requests.run(async () => {});
   }
 
-  private savedIn(saved: SavedState): Version {
+  private savedIn(saved: StoredState): Version {
     const [, rotations = 0, text = ''] = /^(\d+) (.*)$/s.exec(saved.get(this.name) ?? '') ?? [];
     return { rotations: Number(rotations), text };
   }

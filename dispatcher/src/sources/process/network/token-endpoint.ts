@@ -5,23 +5,19 @@ import { asDictionary, type Dictionary } from '../../../options/json.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
 import { postsJson } from '../../kinds/oauth.js';
 import { parseDocument } from '../document.js';
-import type { Header } from '../rate-limit.js';
 import { type SourceContext, withTimeout } from '../source.js';
 import { Agents } from './agent.js';
-import { networkError, nodeTransport, readBody } from './transport.js';
+import { networkError, nodeTransport, type ResponseHead, readBody } from './transport.js';
 
 /** Minimum timeout of a request with a refresh token, in ms. The answer may hold the only valid successor. */
 const ROTATION_TIMEOUT = 60_000;
 /** Maximum size of an answer, in bytes. */
 const MAX_ANSWER = 1024 * 1024;
 
-export interface TokenAnswer {
-  readonly status: number;
-  readonly header: Header;
+export interface TokenAnswer extends ResponseHead {
   readonly fields: Dictionary;
   /** The JSON body, which need not be an object. */
   readonly value: unknown;
-  readonly cookies: readonly string[];
 }
 
 /**
@@ -51,7 +47,7 @@ export async function requestToken(
   const transport = io?.transport ?? nodeTransport((address) => agents.optionsFor(address));
   try {
     return await withTimeout({ timers, ms, what: 'no response' }, async (signal) => {
-      const { status, header, chunks, cookies = [] } = await transport(request, signal);
+      const { status, header, chunks, cookies } = await transport(request, signal);
       const body = await readBody(chunks, MAX_ANSWER);
       const value = body && parseDocument(body)?.value;
       return { status, header, cookies, value, fields: asDictionary(value) };

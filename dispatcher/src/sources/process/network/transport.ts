@@ -7,15 +7,15 @@ import type { SourceRequest } from '../../module.js';
 import type { Header } from '../rate-limit.js';
 import { codeOf, SourceError } from '../source.js';
 
-export type { SourceRequest };
-
-/** A response whose body is still to be read. */
-export interface OpenResponse {
+export interface ResponseHead {
   readonly status: number;
   readonly header: Header;
   /** The Set-Cookie headers, which cannot be separated once they are joined. */
   readonly cookies?: readonly string[] | undefined;
-  /** The decompressed body. */
+}
+
+export interface OpenResponse extends ResponseHead {
+  /** The decompressed body, which is still to be read. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -86,7 +86,7 @@ export function nodeTransport(optionsFor: (url: URL) => RequestOptions): Transpo
   };
 }
 
-export function headOf({ statusCode = 0, headers }: IncomingMessage): Omit<OpenResponse, 'chunks'> {
+export function headOf({ statusCode = 0, headers }: IncomingMessage): ResponseHead {
   return { status: statusCode, header: (name) => headers[name]?.toString() ?? null, cookies: headers['set-cookie'] };
 }
 

@@ -2,13 +2,13 @@
 import type { HttpServiceDefinition } from '../../kinds/http.js';
 import type { Retention } from '../../kinds/kind.js';
 import type { BudgetQueue } from '../budget-queue.js';
+import { TEXT } from '../declared-body.js';
 import { Document, parseDocument } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import type { Effect, Repeatable } from '../failures.js';
 import type { Hooks } from '../hooks.js';
-import { TEXT } from '../outlet.js';
 import type { Selection } from '../selector.js';
-import type { SourceContext, SourceStatistics } from '../source.js';
+import type { SourceParts } from '../source.js';
 import type { Target } from './poll.js';
 
 export type PolledService = Omit<Selection, 'topic'> &
@@ -57,9 +57,7 @@ export interface Pass {
   abort(): void;
 }
 
-export interface Fetcher<Service extends PolledService = PolledService> {
-  readonly context: SourceContext;
-  readonly statistics: SourceStatistics;
+export interface Fetcher<Service extends PolledService = PolledService> extends SourceParts {
   readonly queue: BudgetQueue;
   /** The options that limit the rate of requests, as the log names them. */
   readonly limitedBy: string;

@@ -108,14 +108,6 @@ export class PollTable<Service extends PolledService> {
     return earlier >= Math.max(1, Math.floor(this.fetcher.limits.concurrency / 2));
   }
 
-  private leaveEqual(poll: Poll): void {
-    const name = nameOf(poll.target);
-    const others = this.equal.get(name)?.filter((other) => other !== poll) ?? [];
-    if (others.length > 0) this.equal.set(name, others);
-    else this.equal.delete(name);
-    for (const other of others) if (other.isUnsent) this.events.onRoom(other);
-  }
-
   /**
    * Returns the polls that one request serves when `poll` is due. A list with a single page also serves the poll that
    * reads only this page, and comes first.
@@ -149,7 +141,8 @@ export class PollTable<Service extends PolledService> {
     this.retainedBytes -= poll.bytes;
     this.polls.delete(poll.id);
     this.unused.delete(poll);
-    if (poll.target.service.once) this.leaveEqual(poll);
+    const equal = poll.target.service.once ? removeFrom(this.equal, nameOf(poll.target), poll) : [];
+    for (const other of equal) if (other.isUnsent) this.events.onRoom(other);
     if (batched === undefined) this.stopSharing(poll);
     else if (--batched.batch.size === 0) this.batches.delete(batched.batch.id);
   }
@@ -157,9 +150,7 @@ export class PollTable<Service extends PolledService> {
   /** Aborts the request of a forgotten poll, unless another poll is waiting for it. */
   private stopSharing(poll: Poll): void {
     const { firstPageId, pass } = poll;
-    const lists = this.lists.get(firstPageId)?.filter((other) => other !== poll) ?? [];
-    if (lists.length > 0) this.lists.set(firstPageId, lists);
-    else this.lists.delete(firstPageId);
+    const lists = removeFrom(this.lists, firstPageId, poll);
     if (![...lists, this.polls.get(firstPageId)].some((other) => other?.pass === pass)) pass?.abort();
   }
 
@@ -250,6 +241,14 @@ export class PollTable<Service extends PolledService> {
     if (this.polls.size >= maxUrls)
       throw new TrunklineError('LIMIT_EXCEEDED', statistics.reason(`already polling ${maxUrls} URLs`));
   }
+}
+
+/** Returns the remaining polls of the group. */
+function removeFrom(groups: Map<string, Poll[]>, name: string, poll: Poll): Poll[] {
+  const others = groups.get(name)?.filter((other) => other !== poll) ?? [];
+  if (others.length > 0) groups.set(name, others);
+  else groups.delete(name);
+  return others;
 }
 
 const nameOf = ({ service, params }: Target): string => `${service.code} ${writeJson(params)}`;

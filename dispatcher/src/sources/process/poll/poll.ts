@@ -146,7 +146,6 @@ export class Poll {
     return this.origin !== undefined && Date.now() >= this.origin.validUntil;
   }
 
-  /** The time at which the next request is due. */
   get dueAt(): number {
     const { origin } = this;
     const regular = Math.min(this.every, origin === undefined ? Infinity : origin.validUntil - origin.date);

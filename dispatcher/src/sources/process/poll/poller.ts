@@ -4,7 +4,7 @@ import type { Spender } from '../budget-queue.js';
 import type { Verdict } from '../error-rules.js';
 import { type Effect, reactionTo } from '../failures.js';
 import type { Outlet } from '../outlet.js';
-import { backoff, type Leave, MAX_RETAINED_BYTES, Timeout } from '../source.js';
+import { backoff, type Leave, MAX_RETAINED_BYTES, type SourceSetting, Timeout } from '../source.js';
 import { Triage } from '../triage.js';
 import { ClockWatch } from './clock-watch.js';
 import { FairQueue } from './fair-queue.js';
@@ -14,7 +14,7 @@ import { type Poll, type Reader, type Target, validityOf } from './poll.js';
 import { PollTable } from './poll-table.js';
 import { Restorer } from './restorer.js';
 import { Results } from './results.js';
-import { type ResultSetting, SavedResults } from './saved-results.js';
+import { SavedResults } from './saved-results.js';
 import { StateReader } from './state-reader.js';
 
 /** Number of intervals without a poll after which a stream is stale. */
@@ -46,7 +46,7 @@ interface Job {
 
 /** Polls the requests of one API or command that have subscribers, within one budget. */
 export class Poller<Service extends PolledService> implements Spender {
-  private readonly table: PollTable<Service>;
+  readonly table: PollTable<Service>;
   /** The polls that are due, each user's longest overdue first. New and running polls take turns, so that neither starves. */
   private readonly queues = { new: new FairQueue<Poll>(), running: new FairQueue<Poll>() };
   private readonly triage: Triage<Poll>;
@@ -71,7 +71,7 @@ export class Poller<Service extends PolledService> implements Spender {
 
   constructor(
     private readonly fetcher: Fetcher<Service>,
-    setting?: ResultSetting,
+    setting: SourceSetting,
   ) {
     this.saved = new SavedResults(fetcher, setting);
     const { timers } = fetcher.context;
@@ -112,10 +112,7 @@ export class Poller<Service extends PolledService> implements Spender {
     fetcher.queue.onPause = () => this.markPaused();
   }
 
-  /**
-   * Attaches a stream to its poll.
-   * @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED.
-   */
+  /** @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED. */
   join(service: Service, outlet: Outlet): Leave {
     const { params } = outlet.subscription;
     if (service.saveResults) this.clockWatch.check();
@@ -126,7 +123,8 @@ export class Poller<Service extends PolledService> implements Spender {
     const poll = mayJoin ? this.table.useUnsent({ service, params }) : this.table.use({ service, params });
     const hasOtherValue = poll !== this.lastPolls.get(outlet);
     this.lastPolls.set(outlet, poll);
-    outlet.expectState();
+    // A stream that a reload has moved keeps the state that it has.
+    if (!outlet.hasDelivered) outlet.load.begin();
     const state = new StateReader(outlet, this.fetcher.statistics);
     const reader: Reader = { service, params, state, listCheck: new ListCheck(), version: 0, date: undefined };
     poll.readers.add(reader);
@@ -192,11 +190,6 @@ export class Poller<Service extends PolledService> implements Spender {
 
   retryFailed(): void {
     for (const poll of this.table.all()) if (poll.failures > 0) this.retryNow(poll);
-  }
-
-  /** Forgets the remembered results that no stream reads, because memory is low. Returns their size in bytes. */
-  forgetUnused(): number {
-    return this.table.forgetUnused();
   }
 
   figures(): Pick<payload.SourceFigures, 'intervalMs' | 'resultAgeMs'> {

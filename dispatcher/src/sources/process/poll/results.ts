@@ -1,6 +1,6 @@
-import { DeclaredBody } from '../declared-body.js';
+import { DeclaredBody, TEXT } from '../declared-body.js';
 import type { Document } from '../document.js';
-import { maxKeysOf, TEXT } from '../outlet.js';
+import { maxKeysOf } from '../outlet.js';
 import { type Item, type Misfit, Selector, traceItems } from '../selector.js';
 import { SourceError } from '../source.js';
 import {

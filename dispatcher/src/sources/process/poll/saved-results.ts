@@ -40,19 +40,17 @@ export type RestoredResult = Result & Pick<SavedResult, 'minInterval' | 'isSuper
 export const isExpired = ({ date, isRestored }: Origin, { maxSavedAge }: PolledService): boolean =>
   isRestored && maxSavedAge !== undefined && Date.now() - date > maxSavedAge;
 
-export type ResultSetting = Pick<SourceSetting, 'results' | 'permit' | 'saved'>;
-
 /** Saves and reads the results of one source's polls, for each service that sets `saveResults`. */
 export class SavedResults {
   constructor(
     private readonly fetcher: Pick<Fetcher, 'scope' | 'formerScope'>,
-    private readonly setting: ResultSetting | undefined,
+    private readonly setting: SourceSetting,
   ) {}
 
   /** Whether the service has saved results that another runner may have changed. */
   isPending(service: PolledService): boolean {
     const record = this.recordOf(service);
-    return record !== undefined && !(record.isCurrent && this.setting!.permit.isValid);
+    return record !== undefined && !(record.isCurrent && this.setting.permit.isValid);
   }
 
   has(poll: Poll, service: PolledService): boolean {
@@ -116,16 +114,16 @@ export class SavedResults {
 
   /** Delays an orderly stop or handover until a request whose result will be saved has ended. */
   hold(polls: readonly Poll[], request: Promise<void>): void {
-    if (polls.some(({ isSaved }) => isSaved)) this.setting?.saved.hold?.(request);
+    if (polls.some(({ isSaved }) => isSaved)) this.setting.saved.hold(request);
   }
 
   /** The changes of a runner that is not active must not outrank those of its successor. */
   private get date(): number {
-    return this.setting!.permit.isValid ? Date.now() : 0;
+    return this.setting.permit.isValid ? Date.now() : 0;
   }
 
   private recordOf({ code }: PolledService) {
-    return this.setting?.results?.get(code);
+    return this.setting.results?.get(code);
   }
 
   private open(poll: Poll, service: PolledService): SavedResult | undefined {

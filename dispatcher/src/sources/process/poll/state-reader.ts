@@ -5,7 +5,6 @@ import type { Fit, Selected, Values } from './selected.js';
 
 /** Turns the complete responses of a polled source into the state of one stream. */
 export class StateReader {
-  /** How the last response fits the service. */
   fit: Fit | undefined = undefined;
   /** The reason why the last response does not fit the service. */
   mismatch: string | undefined = undefined;

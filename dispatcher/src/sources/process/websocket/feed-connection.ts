@@ -3,13 +3,14 @@ import { writeJson } from '@trunkline/proto/internal';
 import WebSocket from 'ws';
 import type { WebSocketSourceDefinition } from '../../kinds/websocket.js';
 import { MAX_PAUSE } from '../../ledger.js';
+import type { SourceRequest } from '../../module.js';
 import { BAN_PAUSE } from '../budget.js';
 import { type Document, encodePart, parseDocument, textOf } from '../document.js';
 import { isKeepalive } from '../feed/housekeeping.js';
 import type { Hooks } from '../hooks.js';
 import { redirectOf } from '../http/address.js';
 import type { Client, ConnectionContext } from '../network/client.js';
-import { headOf, networkError, type SourceRequest } from '../network/transport.js';
+import { headOf, networkError } from '../network/transport.js';
 import { compileMatch } from '../pointer.js';
 import type { Pause } from '../rate-limit.js';
 import { type SourceContext, SourceError, Timeout } from '../source.js';
@@ -148,7 +149,6 @@ export class FeedConnection {
     return this.hooks?.has('subscribe') === true;
   }
 
-  /** Whether the connection still waits for the answer to its login. */
   get isLoggingIn(): boolean {
     return this.isReadyMessage !== undefined;
   }

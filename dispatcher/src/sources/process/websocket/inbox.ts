@@ -104,7 +104,7 @@ export class Inbox {
     // A greeting precedes the state, and would come again.
     for (const { isConfirmed, routes } of topics) if (isConfirmed) for (const { state } of routes) state.tear();
     for (const { unrequested } of this.routers.values()) for (const state of unrequested.all) state.tear();
-    group.renewal?.schedule();
+    group.renewal.schedule();
     this.lose(topics, group, { problem });
   }
 

@@ -64,7 +64,6 @@ export class Router {
     return this.selector && this.snapshots.of(document, items, this.selector);
   }
 
-  /** Returns the route whose list a message states to be empty. */
   routeOfEmptyList(document: Document): Route | undefined {
     const name = this.selector?.topicOfEmptyList(document);
     return name === undefined ? undefined : this.routes.get(name);

@@ -3,7 +3,7 @@ import type { WebSocketServiceDefinition } from '../../kinds/websocket.js';
 import { RENEWING, Renewal } from '../feed/renewal.js';
 import type { TopicState } from '../feed/topic-state.js';
 import { Line } from '../line.js';
-import { backoff, type SourceSetting, type Timeout } from '../source.js';
+import { backoff, type SourceParts, type Timeout } from '../source.js';
 import { Triage } from '../triage.js';
 import type { FeedConnection } from './feed-connection.js';
 
@@ -126,20 +126,20 @@ export class TopicGroup {
   private lastVerb: Change['verb'] = 'subscribe';
   private wasOverloaded = false;
   /** Watches the topics that wait for their first subscribe message. */
-  readonly triage: Triage<Topic> | undefined = undefined;
-  readonly renewal: Renewal | undefined = undefined;
+  readonly triage: Triage<Topic>;
+  readonly renewal: Renewal;
 
   /** @param problem The reason why there is no connection. */
   constructor(
     public problem: string | undefined,
-    parts?: Pick<SourceSetting, 'context' | 'statistics'>,
+    parts: SourceParts,
   ) {
-    this.triage = parts && new Triage<Topic>(this.toSubscribe, parts, '"sendEvery"');
-    this.renewal = parts && new Renewal(parts.context, () => this.renewTorn());
+    this.triage = new Triage<Topic>(this.toSubscribe, parts, '"sendEvery"');
+    this.renewal = new Renewal(parts.context, () => this.renewTorn());
   }
 
   close(): void {
-    this.renewal?.stop();
+    this.renewal.stop();
     this.connection?.close();
   }
 
@@ -147,7 +147,7 @@ export class TopicGroup {
     this.topics.add(topic);
     topic.problem = this.problem;
     this.toSubscribe.add(topic);
-    this.triage?.add(topic, []);
+    this.triage.add(topic, []);
     this.connection?.wake();
   }
 
@@ -155,7 +155,7 @@ export class TopicGroup {
   remove(topic: Topic): void {
     this.topics.delete(topic);
     this.toSubscribe.delete(topic);
-    this.triage?.delete(topic);
+    this.triage.delete(topic);
     if (topic.isSubscribed) this.toUnsubscribe.add(topic);
     topic.isSubscribed = false;
     this.connection?.wake();
@@ -200,7 +200,7 @@ export class TopicGroup {
       topic.owesGap ||= topic.isSubscribed || !topic.isOutdated;
       topic.isOutdated = true;
       topic.isSubscribed = false;
-      if (!this.triage?.has(topic)) this.toSubscribe.add(topic);
+      if (!this.triage.has(topic)) this.toSubscribe.add(topic);
       topic.setProblem(problem);
     }
   }
@@ -244,7 +244,7 @@ export class TopicGroup {
 
   /** Time until a topic that is backing off may be subscribed, in ms. Undefined if there is none. */
   nextAttempt(now: number): number | undefined {
-    if (this.triage?.spare !== undefined) return this.notBefore - now;
+    if (this.triage.spare !== undefined) return this.notBefore - now;
     if (this.toSubscribe.size === 0) return undefined;
     const earliest = [...this.toSubscribe].reduce((time, { notBefore }) => Math.min(time, notBefore), Infinity);
     return Math.max(earliest, this.notBefore) - now;
@@ -253,8 +253,8 @@ export class TopicGroup {
   /** Returns the next change for up to `limit` topics. Unsubscribing goes first, to make room on the connection. */
   nextChange(limit: number, now: number, maxTopics = 0): Change | undefined {
     this.problem = undefined;
-    this.triage?.review();
-    this.wasOverloaded ||= this.triage?.isOverloaded === true;
+    this.triage.review();
+    this.wasOverloaded ||= this.triage.isOverloaded;
     const maySubscribe = now >= this.notBefore && (this.toUnsubscribe.size === 0 || this.mayOvertake(maxTopics));
     const added = maySubscribe ? this.takeAdded(limit, now) : [];
     const verb = added.length > 0 ? 'subscribe' : 'unsubscribe';
@@ -262,7 +262,7 @@ export class TopicGroup {
     if (topics.length === 0) return undefined;
     this.lastVerb = verb;
     for (const topic of added) {
-      this.triage?.start(topic);
+      this.triage.start(topic);
       topic.batchSize = topics.length;
       // A feed that sends its topics unasked has one snapshot per connection, which may have arrived already.
       const hasArrived = !this.isAskedFor(topic) && !topic.isOutdated;
@@ -286,7 +286,7 @@ export class TopicGroup {
 
   private takeAdded(limit: number, now: number): Topic[] {
     const topics = takeBatch(this.toSubscribe, limit, now);
-    if (topics.length > 0 || this.toUnsubscribe.size > 0 || this.triage?.spare === undefined) return topics;
+    if (topics.length > 0 || this.toUnsubscribe.size > 0 || this.triage.spare === undefined) return topics;
     return takeBatch(new Set([this.triage.spare, ...this.triage.waiting]), limit);
   }
 

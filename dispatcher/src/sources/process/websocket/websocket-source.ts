@@ -23,8 +23,7 @@ const FETCH_BUDGET = { requests: 60, per: 60_000, burst: 6 };
 const VALUE_WITHIN = 1000;
 /** Maximum length of a topic, in characters. A feed closes the shared connection if a message is too long. */
 const MAX_TOPIC = 256;
-/** Maximum number of refused topics to remember. */
-const MAX_REFUSED = 10_000;
+const MAX_REMEMBERED_REFUSALS = 10_000;
 
 /** The earliest time of the next connection attempt, in ms. It outlives reloads, because feeds ban frequent attempts. */
 interface DialSchedule {
@@ -74,10 +73,6 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     this.checkTopics();
   }
 
-  /**
-   * Attaches a stream to its topic.
-   * @throws TrunklineError PARAMS_INVALID, LIMIT_EXCEEDED or REFUSED.
-   */
   join(service: WebSocketServiceDefinition, outlet: Outlet): Leave {
     const { params } = outlet.subscription;
     const name = fillText(service.topic ?? '', params);
@@ -96,7 +91,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
       outlet.load.gap();
     }
     route.state.add(outlet);
-    route.topic.group.triage?.join(route.topic, outlet);
+    route.topic.group.triage.join(route.topic, outlet);
     return () => this.leave(service, route, outlet);
   }
 
@@ -151,7 +146,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     topic.routes.add(route);
     topic.service = service;
     if (remembered !== undefined) topic.isOutdated = false;
-    if (state.needsRenewal) topic.group.renewal?.schedule();
+    if (state.needsRenewal) topic.group.renewal.schedule();
     // The feed may have sent the route's values before the route existed, and repeats them only when asked again.
     const hasMissed = topic.group.isAskedFor(topic)
       ? topic.isSubscribed
@@ -180,14 +175,12 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     if (refused !== undefined && refused.until > this.client.context.clock.now()) {
       throw new TrunklineError('REFUSED', shownReason(service, refused.reason, true));
     }
-    let topic = this.topics.get(id);
-    if (topic === undefined) {
-      topic = new Topic(name, channel, service, params, this.groupWithRoom());
-      this.topics.set(id, topic);
+    return this.topics.getOrInsertComputed(id, () => {
+      const topic = new Topic(name, channel, service, params, this.groupWithRoom());
       topic.group.add(topic);
       this.scheduleDial();
-    }
-    return topic;
+      return topic;
+    });
   }
 
   private groupWithRoom(): TopicGroup {
@@ -313,12 +306,8 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
       const [{ service, params }] = topics as [Topic];
       if (hooks.has('subscribe')) {
         const all = [...new Set([...group.topics].filter((topic) => topic.isSubscribed).map(({ name }) => name))];
-        const messages = hooks.subscribe({
-          added: [],
-          removed: [],
-          all,
-          [verb === 'subscribe' ? 'added' : 'removed']: names,
-        });
+        const [added, removed] = verb === 'subscribe' ? [names, []] : [[], names];
+        const messages = hooks.subscribe({ added, removed, all });
         if (messages.length > 0) return messages;
       } else if (service[verb] !== undefined)
         return [fillJson(service[verb], params, { $topics: names, $id: nextId(), $now: Date.now() })];
@@ -361,7 +350,7 @@ export class WebSocketSource implements Source<WebSocketServiceDefinition> {
     const id = `${topic.channel} ${topic.name}`;
     this.refused.delete(id);
     this.refused.set(id, { reason, until: this.client.context.clock.now() + this.definition.grace });
-    if (this.refused.size > MAX_REFUSED) this.refused.delete(this.refused.keys().next().value!);
+    if (this.refused.size > MAX_REMEMBERED_REFUSALS) this.refused.delete(this.refused.keys().next().value!);
     topic.refusal = reason;
     topic.isSubscribed = false;
     for (const route of [...topic.routes]) {

@@ -1,4 +1,5 @@
-import type { SourceRequest, Transport } from '../../../../../dispatcher/dist/sources/process/network/transport.js';
+import type { SourceRequest } from '../../../../../dispatcher/dist/sources/module.js';
+import type { Transport } from '../../../../../dispatcher/dist/sources/process/network/transport.js';
 import type { SimProcess } from '../../../support/simulated-runtime.js';
 import { TOKEN_PATH } from '../configuration.js';
 import { type Sink, UNREADABLE } from './feed.js';
