@@ -16,17 +16,10 @@ function readProc(path: string): string {
   }
 }
 
-function withDescendants(pid: string): string[] {
-  const children: string[] = readProc(`${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
-  return [pid, ...children.flatMap(withDescendants)];
-}
-
-/** Counts the shared executable once, as `memory.limit` and a container do (memory.md). */
 function residentKiB(pid: string): number {
-  const statuses = withDescendants(pid).map((each) => readProc(`${each}/status`));
-  const sizes = (field: string) =>
-    statuses.map((text) => Number(new RegExp(`${field}:\\s*(\\d+)`).exec(text)?.[1] ?? 0));
-  return [...sizes('RssAnon'), ...sizes('RssShmem')].reduce((sum, size) => sum + size, Math.max(...sizes('RssFile')));
+  const own = Number(/VmRSS:\s*(\d+)/.exec(readProc(`${pid}/status`))?.[1] ?? 0);
+  const children: string[] = readProc(`${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
+  return children.reduce((sum, child) => sum + residentKiB(child), own);
 }
 
 /** Records the memory and the sent packets of each dispatcher once a second, as the operating system reports them. */
