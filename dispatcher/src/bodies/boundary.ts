@@ -27,7 +27,7 @@ export class Boundary {
   readonly id: number;
   /** Undefined if the service has no body. */
   readonly shape: Shape | undefined = undefined;
-  /** Whether the body may be a string and has no fields. Plain text then is that string, whatever it looks like. */
+  /** Whether the body is a string or null. Plain text then is that string, whatever it looks like. */
   readonly isText: boolean;
 
   /** @param onRemoved Called once, with the path of the first field that is removed. */
@@ -38,7 +38,7 @@ export class Boundary {
     const shape = new Shapes().of([compileSchema(schema, () => {}).rule]);
     this.id = bodyIdOf(schema);
     this.shape = shape;
-    this.isText = shape?.object.length === 0 && shape.array.length === 0 && shape.allowsString;
+    this.isText = shape?.isText === true;
   }
 
   /**
@@ -124,10 +124,11 @@ function withBody(message: Uint8Array, body: string, meta?: Partial<Meta>): Uint
   const header = metaStart(message, 0);
   const metaBytes = meta === undefined ? message.subarray(header, bodyStart(message, 0)) : encodeMeta(meta);
   const start = header + metaBytes.length;
-  const copy = new Uint8Array(start + Buffer.byteLength(body));
+  const bytes = encoder.encode(body);
+  const copy = new Uint8Array(start + bytes.length);
   copy.set(message.subarray(0, header));
   copy.set(metaBytes, header);
-  encoder.encodeInto(body, copy.subarray(start));
+  copy.set(bytes, start);
   writeU32(copy, OFFSET.length, copy.length);
   new DataView(copy.buffer).setUint16(OFFSET.meta, metaBytes.length, true);
   if (body === '') copy[OFFSET.flags]! &= ~Flag.JSON;

@@ -10,25 +10,32 @@ import type { Shape } from './shape.js';
  */
 export type AttributeOrigin = 'fields' | 'own' | 'either';
 
-/** Whether the boundary lets a value pass at a path. A path below a single value finds nothing to remove. */
-function passes(shape: Shape, [step, ...rest]: FieldPath): boolean {
+/**
+ * Whether the boundary lets a value pass at a path. A path below a single value finds nothing to remove.
+ * @param isAlways Whether it must pass in every alternative of a union.
+ */
+function passes(shape: Shape, [step, ...rest]: FieldPath, isAlways: boolean): boolean {
   const branches = step === ANY_MEMBER ? [...shape.object, ...shape.array] : shape.object;
   if (step === undefined || branches.length === 0) return true;
   // The filter inspects the names of an object's fields.
   if (step === ANY_MEMBER && rest.length === 0)
     return shape.array.length > 0 || shape.object.some(({ allowsOthers }) => allowsOthers);
-  return branches.some((branch) => {
+  return branches[isAlways && step !== ANY_MEMBER ? 'every' : 'some']((branch) => {
     if (branch.isOpen) return true;
     return (step === ANY_MEMBER ? branch.members() : [branch.field(step)]).some(
-      (inner) => inner && passes(inner, rest),
+      (inner) => inner && passes(inner, rest, isAlways),
     );
   });
 }
 
 /** Describes the first field that a filter depends on and a body lacks, as in "reads body.owner". */
 export function removedRead(reads: readonly FieldRead[], shape: Shape | undefined, origin: AttributeOrigin) {
-  const isRemoved = ({ path: [root, ...path], opensIfAbsent }: FieldRead) =>
-    (root === 'body' || origin === 'fields' || (origin === 'either' && opensIfAbsent)) && !passes(shape!, path);
+  const isRemoved = ({ path: [root, ...path], opensIfAbsent }: FieldRead) => {
+    if (root === 'body') return !passes(shape!, path, opensIfAbsent);
+    const isCopied = origin === 'fields' || (origin === 'either' && opensIfAbsent);
+    // A line that becomes a string loses all its attributes.
+    return isCopied && (shape!.isText || !passes(shape!, path, opensIfAbsent));
+  };
   const [root, ...steps] = (shape && reads.find(isRemoved)?.path) ?? [];
   return root && `reads ${String(root)}${steps.map((step) => (step === ANY_MEMBER ? '[…]' : `.${step}`)).join('')}`;
 }

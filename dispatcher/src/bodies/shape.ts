@@ -84,7 +84,8 @@ export class Shape {
   /** The rules of each branch that allows a string, a number or a boolean. */
   readonly scalar: readonly (readonly Rule[])[];
   readonly allowsNull: boolean;
-  readonly allowsString: boolean;
+  /** Whether the value is a string or null, so that plain text can stand for nothing else. */
+  readonly isText: boolean;
   /** Whether every single value other than null is a string. */
   readonly hasOnlyStrings: boolean;
   /** Whether any value passes unchanged. */
@@ -104,8 +105,14 @@ export class Shape {
     this.allowsNull = withType((type) => type === 'null').length > 0;
     const isString = (value: unknown) => typeof value === 'string';
     const listsString = ({ allowed }: Rule) => allowed?.values.values().some(isString) !== false;
-    this.allowsString = withType((type) => type === 'string').some((choice) => choice.every(listsString));
-    this.hasOnlyStrings = withType((type) => ['number', 'integer', 'boolean'].includes(type)).length === 0;
+    const isOther = (value: unknown) => typeof value === 'number' || typeof value === 'boolean';
+    const listsOther = ({ allowed }: Rule) => allowed?.values.values().some(isOther) !== false;
+    const others = withType((type) => ['number', 'integer', 'boolean'].includes(type));
+    this.hasOnlyStrings = others.length === 0;
+    this.isText =
+      this.object.length + this.array.length === 0 &&
+      withType((type) => type === 'string').some((choice) => choice.every(listsString)) &&
+      !others.some((choice) => choice.every(listsOther));
     this.isOpen = this.scalar.length > 0 && [this.object, this.array].every((all) => all.some(({ isOpen }) => isOpen));
   }
 }

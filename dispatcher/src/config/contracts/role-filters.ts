@@ -22,7 +22,7 @@ export function checkRoleFilters(document: JsonDocument, configuration: Configur
       if (removed === undefined) continue;
       document.report(
         ['access', 'roles', role, 'filter'],
-        `this filter ${removed}, which the body of "${name}" does not declare, so it is removed before filters run; declare the field, filter on key or tag, or grant "${name}" in another role`,
+        `this filter ${removed}, which the body of "${name}" does not declare, so it is removed before filters run; declare the field in every alternative and read it from body, filter on key or tag, or grant "${name}" in another role`,
       );
     }
   }

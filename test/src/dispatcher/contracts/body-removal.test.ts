@@ -11,6 +11,8 @@ import * as v from 'valibot';
 import * as z from 'zod';
 import { bodyIdFor } from '../../../../contract/dist/body-id.js';
 import { Boundary } from '../../../../dispatcher/dist/bodies/boundary.js';
+import { removedRead } from '../../../../dispatcher/dist/bodies/removed-reads.js';
+import { fieldReadsOf } from '../../../../dispatcher/dist/filters/field-reads.js';
 import { repository } from '../../support/command.js';
 import { errorsOf } from './helpers.js';
 
@@ -188,6 +190,23 @@ test('the schema decides whether plain text is a string, and its shape does not'
   }
   assert.equal(sent(exported(z.string()), { toJSON: () => 'encoded' }).json(), 'encoded');
   for (const schema of [{ type: 'number' }, { enum: [1, 2] }]) assert.equal(sent(schema, '1').json(), 1);
+  assert.equal(sent(exported(z.union([z.number(), z.literal('n/a')])), '42').json(), 42);
+  assert.equal(sent({ enum: ['up', 'down'] }, 'up').json(), 'up');
+});
+
+test('a filter on an absent field needs that field in every alternative of the body', () => {
+  const read = (body: Schema, filter: string) =>
+    removedRead(fieldReadsOf(filter), new Boundary(exported(body)).shape, 'fields');
+  const [ticket, comment] = [z.object({ type: z.literal('ticket') }), z.object({ type: z.literal('comment') })];
+  const internal = { internal: z.boolean().optional() };
+  const inOne = z.discriminatedUnion('type', [ticket.extend(internal), comment]);
+  const inBoth = z.discriminatedUnion('type', [ticket.extend(internal), comment.extend(internal)]);
+  for (const field of ['body.internal', 'attrs.internal']) {
+    assert.equal(read(inOne, `!has(${field})`), `reads ${field}`);
+    assert.equal(read(inOne, `${field} == false`), undefined);
+    assert.equal(read(inBoth, `!has(${field})`), undefined);
+  }
+  assert.equal(read(z.string(), '!has(attrs.internal)'), 'reads attrs.internal');
 });
 
 test('a sender states its body only if its library removes undeclared fields', () => {
