@@ -9,6 +9,7 @@ const BARS = {
     'admin requests over HTTP and WebSocket need the admin token, which is in the console link that the dispatcher printed and in its file admin-token: send it as the token, or as the password of "guest"',
   proxied:
     'remote and proxied requests require authentication: set "access" or "tokens" in the configuration and send a token',
+  anonymous: 'a token is required: send the header Authorization: Bearer TOKEN',
   localOnly: 'a user with "localOnly" can log in only over AMQP: use another user, or a token',
   dialed: 'a provider to which the dispatcher has connected has no admin rights',
 } as const;

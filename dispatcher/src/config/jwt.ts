@@ -55,7 +55,7 @@ export function checkClaimedRoles(document: JsonDocument, access: Dictionary): v
   if (listed !== undefined) return;
   const roles = asDictionary(access.roles);
   const credentials = [access.tokens, access.users, access.keys, access.certificates].flatMap(asList);
-  const given = new Set([defaultRole, access.anonymous, ...credentials.map((entry) => asDictionary(entry).role)]);
+  const given = new Set([defaultRole, ...credentials.map((entry) => asDictionary(entry).role)]);
   const unused = Object.keys(roles).filter((name) => !given.has(name));
   // The line may be pasted unread, so it never suggests an operator's role.
   const suggested = unused.filter((name) => asList(asDictionary(roles[name]).admin).length === 0);
@@ -65,8 +65,8 @@ export function checkClaimedRoles(document: JsonDocument, access: Dictionary): v
   else if (defaultRole === undefined)
     document.report(['access', 'jwt'], `no token would get a role; ${remedy}, or set "defaultRole"`);
   else if (unused.length > 0) {
-    const effect = `every JWT gets "defaultRole", so no client has the role ${JSON.stringify(unused[0])}`;
-    document.warn(['access', 'jwt'], `${effect}; ${remedy}, or write "roles": []`);
+    const effect = `a JWT that claims the role ${JSON.stringify(unused[0])} would get "defaultRole", which may allow more`;
+    document.report(['access', 'jwt'], `${effect}; ${remedy}, or write "roles": []`);
   }
 }
 

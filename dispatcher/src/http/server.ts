@@ -395,6 +395,7 @@ export class HttpServer {
   private barOf(request: IncomingMessage, principal: Principal): Bar | undefined {
     if (this.isUnprotected(request)) return 'proxied';
     if (isUnchecked(principal)) return 'noAdminToken';
+    if (principal.by === 'nothing') return 'anonymous';
     return principal.localOnly === true ? 'localOnly' : undefined;
   }
 

@@ -4,6 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { connect } from '@trunkline/subscriber';
 import { parse } from 'jsonc-parser';
 import { rights } from '../../../dispatcher/dist/options/tables/access.js';
+import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { adminTokenAt } from '../support/admin-token.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
@@ -70,7 +71,9 @@ function settingsOf(sample: Sample) {
     roles[name] = { admin, adminQueues: adminQueues === undefined ? undefined : [QUEUE] };
   const { roles: listed, defaultRole, role, user, issuer, audience } = jwt ?? {};
   const claims = jwt && { roles: listed, defaultRole, role, user, issuer, audience, secret: SECRET };
-  return { trustedProxies, tokens: [OPERATOR], access: { roles, anonymous, jwt: claims } };
+  // Without `jwt.roles`, a role needs other credentials.
+  const named = Object.keys(roles).map((name) => namedToken(`${name}-of-the-operator`, name));
+  return { trustedProxies, tokens: [OPERATOR], access: { roles, tokens: named, anonymous, jwt: claims } };
 }
 
 /** Returns an end user's token, in which both `role` and the configured claim name a role. */

@@ -38,7 +38,7 @@ test('a sources process that dies is restarted, and keys that vanished meanwhile
     await until(async () => (await retainedKeys()) === items.length, 'the key is gone');
   }
   // Each restart is reported as the loss of the process, and then as the wait for its first response and its rows.
-  const restart = ['lost', 'current rows', 'first response', 'current rows'];
+  const restart = ['lost', 'first response', 'current rows'];
   assert.deepEqual(
     seen.reasons.map((reason) => /first response|current rows/.exec(reason)?.[0] ?? 'lost'),
     [...restart, ...restart],
@@ -113,9 +113,11 @@ test('the sources process needs no token, and its figures appear in the command 
   const api = await startApi(t, ({ headers }, response) =>
     response.writeHead(headers['if-none-match'] === '"1"' ? 304 : 200, { etag: '"1"' }).end('1'),
   );
-  const access = { roles: { all: { subscribe: 'all', admin: ['view', 'metrics'] } }, anonymous: 'all' };
+  const access = { roles: { all: { subscribe: 'all', admin: ['view'] } }, anonymous: 'all' };
+  const token = 'the-token-of-the-scraper';
   const daemon = await startDaemon(t, {
     http: '127.0.0.1:0',
+    tokens: [token],
     access,
     sources: sourcesAt(api.url),
     services: [polled(1, '/')],
@@ -128,7 +130,7 @@ test('the sources process needs no token, and its figures appear in the command 
   assert.match(listing.out, /^sources +static +yes/m);
   assert.match(listing.out, /^api +http +sources +1 +0 +\d+ +\d+% +\d+ +100% +\d+ ?m?s +[01] +0 +0$/m);
   const { http } = logOf(daemon.process).find(({ msg }) => msg === 'HTTP port open')!;
-  const metrics = await (await adminFetch(`${http}/metrics`)).text();
+  const metrics = await (await adminFetch(`${http}/metrics`, { headers: { authorization: `Bearer ${token}` } })).text();
   for (const name of ['requests_total', 'not_modified_total', 'streams', 'budget_left']) {
     assert.match(metrics, new RegExp(`^trunkline_source_${name}\\{source="api"\\} [1-9]`, 'm'));
   }

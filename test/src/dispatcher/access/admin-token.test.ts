@@ -151,10 +151,10 @@ test('an emptied token file grants nothing', async (t) => {
   assert.ok(local.logged.some(({ error }) => /admin-token does not contain a generated token/.test(String(error))));
 });
 
-test('the admin rights of the anonymous role do not depend on a proxy', async (t) => {
+test('the anonymous role has no admin rights over HTTP, with or without a proxy', async (t) => {
   const { status } = await start(t, { access: { roles: { visitor: { admin: ['metrics'] } }, anonymous: 'visitor' } });
   for (const headers of [{}, { via: '1.1 proxy' }])
-    assert.deepEqual([await status('/metrics', headers), await status('/api/queues', headers)], [200, 403]);
+    assert.deepEqual([await status('/metrics', headers), await status('/api/queues', headers)], [401, 401]);
 });
 
 test('a visitor cannot purge a queue through nginx with only proxy_pass', requires('nginx'), async (t) => {

@@ -15,7 +15,11 @@ const seconds = (offset: number) => Math.floor(Date.now() / 1000) + offset;
 async function start(t: TestContext, options: object) {
   const trusted = trusting(t, key);
   const access = (more: object) => ({
-    access: { roles, tokens: [namedToken('admin')], jwt: { ...trusted, roles: Object.keys(roles), ...more } },
+    access: {
+      roles,
+      tokens: [namedToken('admin'), namedToken('customer')],
+      jwt: { ...trusted, roles: Object.keys(roles), ...more },
+    },
   });
   const daemon = await SecuredDaemon.start(t, services, access(options));
   return {

@@ -84,9 +84,13 @@ test('the declared forms pass without a warning', async (t) => {
   }
 });
 
-test('a role that only a claim could grant causes a warning until the list is written', async (t) => {
-  const { exit, text } = await check(t, withJwt({ secret, defaultRole: 'user' }));
-  assert.equal(exit, 0);
-  assert.match(text, /no client has the role "backend".*"roles": \["backend"\]/);
-  assert.doesNotMatch((await check(t, withJwt({ secret, defaultRole: 'user', roles: [] }))).text, /warning/);
+test('a role that a token may claim instead of the default one is an error until the list is written', async (t) => {
+  const jwt = { secret, defaultRole: 'user' };
+  const { access } = withJwt(jwt);
+  for (const anonymous of [undefined, 'backend']) {
+    const { exit, text } = await check(t, { access: { ...access, anonymous } });
+    assert.equal(exit, 2);
+    assert.match(text, /claims the role "backend" would get "defaultRole".*"roles": \["backend"\]/);
+  }
+  assert.equal((await check(t, withJwt({ ...jwt, roles: [] }))).exit, 0);
 });
