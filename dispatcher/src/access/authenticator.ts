@@ -183,7 +183,7 @@ export class Authenticator {
     return found;
   }
 
-  /** Returns the user that a client with this principal is told. */
+  /** Returns the user ID that is reported to a client with this principal. */
   userOf(principal: Principal): string {
     return reportedUser(principal, this.services.credentials);
   }

@@ -23,14 +23,14 @@ export function userOf({ by, name }: Principal): string {
   return by === 'signature' ? name : PREFIXES[by] + name;
 }
 
-/** Returns the user that a client is told, and that stays the same when its token is rotated (PROTOCOL.md §52). */
+/** Returns the user ID that is reported to a client. It stays the same when its token is rotated (PROTOCOL.md §52). */
 export function reportedUser(principal: Principal, tools: CredentialTools | undefined): string {
   const { by, name } = principal;
   if (by === 'nothing') return isUnchecked(principal) ? '' : 'anonymous';
   if (by === 'text') return 'shared';
   if (by !== 'signature') return PREFIXES[by] + name.toWellFormed();
   if (name !== '' && name.length < MAX_JWT_NAME && isWellFormed(name)) return `jwt:${name}`;
-  // Without a name, any lasting claim may be the one that tells two users apart.
+  // Without a name, any lasting claim may be the one that distinguishes two users.
   const claims = Object.entries(principal.readClaims!() as object)
     .filter(([claim]) => !PER_TOKEN_CLAIMS.includes(claim))
     .sort(([a], [b]) => (a < b ? -1 : 1));

@@ -76,7 +76,7 @@ export class Login {
   };
 
   /**
-   * Shared by the login's connections, because the dispatcher may tell apart users whose tokens look alike. If only the
+   * Shared by the login's connections, because the dispatcher may distinguish users whose tokens look alike. If only the
    * page knows the claim that names the user, `admit` decides.
    */
   readonly checkUser: UserCheck = (user, token) =>

@@ -228,7 +228,7 @@ test('React hooks', requires('chromium'), async (t) => {
       if (principal.name === user) session.close('SESSION_LOST', 'the test has closed the session', true);
   };
 
-  // With this `userClaim`, only the dispatcher can tell the two users apart.
+  // With this `userClaim`, only the dispatcher can distinguish the two users.
   const alike = `userClaim: 'aud'`;
   await t.test('a reconnect starts over if the dispatcher reports another user', async () => {
     await rendersOf(`globalThis.current = ada; show({ token: () => current, ${alike} }, 1, {}, ${early})`, 'live ada');

@@ -97,7 +97,7 @@ test('an upgrade of a cluster allows failed requests only while all nodes are do
   assert.equal(during('queues/http-recorded', [[107, 'confirmed', { id: 1, dueMs: 0 }]]), 1);
 });
 
-test('an admin view may stand still only during the upgrade of a cluster', () => {
+test('an admin view may stop updating only during the upgrade of a cluster', () => {
   const frozen = (deployment: string, name: string, until: number) =>
     broken(deployment, 'streams/ws-admin-view', [
       ...event(name, 'node1'),

@@ -284,7 +284,7 @@ const OLD_VIEWS: Allowance = {
   during: CLUSTER_UPGRADE,
   when: wholeEvent,
   page: 'upgrading.md',
-  sentence: 'A live admin view of 1.5.0 that moves to another old node stands still until it reaches a new one.',
+  sentence: 'A live admin view of 1.5.0 that moves to another old node stops updating until it reaches a new one.',
 };
 
 export const ALLOWANCES: readonly Allowance[] = [...FAILURES, ...COSTS, ...REPEATS, ...GAPS, OLD_VIEWS];
