@@ -56,11 +56,16 @@ export function findProgram(name, remedy = `run "apt-get install ${name}"`) {
   throw new NotInstalledError(`${name} is not installed; ${remedy}`);
 }
 
+const givenPorts = new Set();
+
 export async function freePort() {
   const server = createServer();
   await new Promise((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
   const { port } = server.address();
   await new Promise((resolve) => server.close(resolve));
+  // The kernel can offer a port again before its first recipient has bound it.
+  if (givenPorts.has(port)) return freePort();
+  givenPorts.add(port);
   return port;
 }
 

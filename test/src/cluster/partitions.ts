@@ -12,6 +12,7 @@ import { Hosts } from './hosts.js';
 import { Witness } from './witness.js';
 
 const NODES = ['a', 'b', 'c'];
+const TOKEN = 'the-token-of-the-provider';
 const SERVERS = ['n1', 'n2', 'n3'];
 const REQUESTS = 30;
 const LIMIT = 90_000;
@@ -121,7 +122,7 @@ class PartitionedCluster implements AsyncDisposable {
       );
     }
     const bind = `tcp://${hosts.ip('source')}:7500`;
-    await provider.call('open', { bind, limits: { heartbeat: 500 } });
+    await provider.call('open', { bind, token: TOKEN, limits: { heartbeat: 500 } });
     await provider.call('provide', 1, { every: 100 });
     await Promise.all(NODES.map((node) => this.add(node, bind)));
     await this.healed();
@@ -136,8 +137,9 @@ class PartitionedCluster implements AsyncDisposable {
     const session = { heartbeat: '500ms', patience: '1h' };
     // The test connects through a Unix socket, which works across network namespaces.
     const listen = [`ipc://${join(this.hosts.folder, `${node}.socket`)}`, address];
+    const access = { roles: { tester: { subscribe: [1], admin: ['view' as const] } }, anonymous: 'tester' };
     const system = await ProcessSystem.start(
-      { listen, cluster, session, services: [{ code: 1, providers: [source], keep: 'last' }] },
+      { listen, cluster, session, access, token: TOKEN, services: [{ code: 1, providers: [source], keep: 'last' }] },
       { running: false },
     );
     this.nodes.set(node, system);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import { failureCauses } from '../../../dispatcher/dist/core/failure-causes.js';
 import { adminFetch } from '../support/admin-token.js';
-import { logOf, startDaemon } from '../support/cli-daemon.js';
+import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -67,8 +67,11 @@ test(
 test(
   'the shipped Prometheus configuration is valid and the alert rules pass their tests',
   requires('prometheus'),
-  () => {
-    promtool(['check', 'config', '--syntax-only', join(monitoring, 'prometheus.yml')]);
+  (t) => {
+    const folder = temporaryFolder(t);
+    cpSync(monitoring, folder, { recursive: true });
+    writeFileSync(join(folder, 'token'), 'secret');
+    promtool(['check', 'config', join(folder, 'prometheus.yml')]);
     promtool(['test', 'rules', join(repository, 'test', 'fixtures', 'monitoring', 'alerts.yml')]);
   },
 );

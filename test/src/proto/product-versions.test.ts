@@ -9,7 +9,7 @@ import { Client } from '@trunkline/subscriber';
 import { configure, noHandlers } from '../support/memory-dispatcher.js';
 import { MemoryNetwork, MemoryRuntime } from '../support/memory-link.js';
 
-const [A, B] = ['tcp://a:1', 'tcp://b:1'];
+const [A, B] = ['tcp://127.0.0.1:1', 'tcp://127.0.0.2:1'];
 const tooOld = (address: string, version = '1.x') =>
   `the dispatcher at ${address} runs Trunkline ${version}, but this process runs ${PRODUCT_VERSION}: upgrade the dispatcher first`;
 

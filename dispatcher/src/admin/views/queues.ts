@@ -34,8 +34,9 @@ export const queues = {
     ),
     amqpName: text('Name of the queue for AMQP clients.', ({ entry }) => entry.declaration.amqp?.name ?? ''),
     id: integer('ID of the queue in the store.', ({ entry }) => entry.queue.id),
-    instance: integer('Changes when the queue is declared again or loaded by another process.', ({ entry, instances }) =>
-      instances.of(entry.queue),
+    instance: integer(
+      'Changes when the queue is declared again, or after a restart or takeover.',
+      ({ entry, instances }) => instances.of(entry.queue),
     ),
     declaredBy: text(
       '"configuration", "admin" or "amqp" if the queue was declared at run time, or "dispatcher" for an automatic dead letter queue.',

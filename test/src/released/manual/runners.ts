@@ -68,6 +68,14 @@ export const ADAPTATIONS: readonly { readonly file: string; readonly from: strin
     from: 'push: true }',
     to: "push: true, params: { properties: { user: { type: 'string' } } } }",
   })),
+  // The test signs a token of its own that lasts for decades.
+  { file: 'docs/contracts.test', from: 'exp: 4e9', to: 'exp: Math.floor(Date.now() / 1000) + 3600' },
+  // The template pins the zod that exported its contract file, and later versions write other patterns.
+  {
+    file: 'cli/template/react.test',
+    from: "join(repository, 'node_modules', name)",
+    to: "join(repository, name === 'zod' ? 'test/tools/node_modules' : 'node_modules', name)",
+  },
   // The test reads a metric, which the page's programs do not.
   {
     file: 'browser/streamed-answers.test',

@@ -185,10 +185,10 @@ test('a stream closes one linger time after its last direct read', async (t) => 
 test('a value has an ETag, and an unchanged value gets status 304', async (t) => {
   const site = await Site.start(t, services);
   const path = '/services/last/value';
-  const first = site.get(path);
+  const first = fetch(site.url + path);
   const source = await site.source();
   source.respond('one');
-  const { etag = '', 'cache-control': control } = (await first).headers;
+  const { etag = '', 'cache-control': control } = Object.fromEntries((await first).headers);
   assert.equal(control, 'no-cache');
   assert.equal((await site.get(path, feed)).headers['cache-control'], 'private, no-cache');
   const ask = async (tags: string) => {
