@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import type { TestContext } from 'node:test';
 import { build } from 'esbuild';
@@ -11,6 +11,8 @@ export const snippets = [...read('docs/react.md').matchAll(/^```tsx\n([\s\S]*?)^
 /** Returns the path that an example names in its first line. */
 export const fileOf = (snippet: string) => /^\/\/ (\S+\.tsx)\n/.exec(snippet)?.[1];
 
+export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;
+
 /** Serves bundled pages at `/0`, `/1` and so on, and forwards WebSocket connections to `target.port`. */
 export async function startSite(t: TestContext, pages: readonly string[], mode = 'development') {
   const define = { 'process.env.NODE_ENV': JSON.stringify(mode) };
@@ -21,7 +23,7 @@ export async function startSite(t: TestContext, pages: readonly string[], mode =
   const target = { port: 0, connections: 0, open: 0 };
   /** JSON routes of the application. One that returns nothing fails with status 500. */
   const routes = new Map<string, () => unknown>();
-  const server = createServer(async ({ url = '' }, response) => {
+  const serve = async ({ url = '' }: IncomingMessage, response: ServerResponse) => {
     if (routes.has(url)) {
       const value = await routes.get(url)!();
       response.writeHead(value === undefined ? 500 : 200).end(JSON.stringify(value ?? {}));
@@ -31,6 +33,13 @@ export async function startSite(t: TestContext, pages: readonly string[], mode =
     response.setHeader('content-type', isScript ? 'text/javascript' : 'text/html');
     const html = `<!doctype html><body><script type="module" src="${url}.js"></script>`;
     response.end(isScript ? built[Number.parseInt(url.slice(1), 10)]!.outputFiles[0]!.text : html);
+  };
+  /** Handlers that get each request first. */
+  const middlewares: Middleware[] = [];
+  const server = createServer((request, response) => {
+    const remaining = [...middlewares];
+    const next = () => void (remaining.shift() ?? serve)(request, response, next);
+    next();
   });
   server.on('upgrade', ({ url, headers }, near) => {
     const far = connect(target.port, '127.0.0.1');
@@ -45,5 +54,5 @@ export async function startSite(t: TestContext, pages: readonly string[], mode =
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close().closeAllConnections());
-  return { origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, target, routes };
+  return { origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, target, routes, middlewares };
 }

@@ -1,9 +1,11 @@
 import { type ReactNode, useState } from 'react';
 import { TrunklineProvider } from 'trunkline/contract/react';
+import { announceLogout, useLoginEnd } from './login-end.ts';
 
 /** Connects its children as the user who is logged in. */
 export function Session({ children }: { children: ReactNode }) {
   const [user, setUser] = useState('');
+  const hasEnded = useLoginEnd(user);
 
   // Called for each connection, and again before a token expires. After an exception, it is retried.
   async function token(): Promise<string> {
@@ -15,12 +17,14 @@ export function Session({ children }: { children: ReactNode }) {
     return session.token;
   }
 
-  // The key discards the children's state when the user changes, as after a login in another tab.
+  if (hasEnded) return <a href="/">Your session has ended. Continue</a>;
+
+  // The key discards the children's state if a new token belongs to another user.
   return (
     <TrunklineProvider key={user} address="/trunkline" token={token}>
       <header>
         <h1>{document.title}</h1>
-        <form method="post" action="/logout">
+        <form method="post" action="/logout" onSubmit={announceLogout}>
           {user} <button type="submit">Log out</button>
         </form>
       </header>

@@ -115,6 +115,13 @@ async function develop(t: TestContext, folder: string): Promise<void> {
     await bob.shows(/development login/);
   });
 
+  await t.test('the printed link opens the console without a login', async (t) => {
+    const operator = await ShopPage.open(t, /Console: +(\S+)/.exec(dev.out)![1]!);
+    await operator.shows(/Log out/);
+    await operator.page.run(`location.hash = '#/queues'`);
+    await operator.shows(/ship/);
+  });
+
   await t.test('the development login does not sign with the secret of the environment', async () => {
     const session = await fetch(`${url}api/session`, { headers: { cookie: 'development_user=ada' } });
     const { token } = (await session.json()) as { token: string };

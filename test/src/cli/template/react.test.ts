@@ -1,11 +1,12 @@
 // The short form of react.long.ts, with the repository's libraries and without Vite.
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { blocksOf, read } from '../../docs/repository.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { type RunningCommand, repository, runScript, trunkline } from '../../support/command.js';
+import { createApplication } from './application.js';
 import { applyTutorialEdits, edit } from './tutorial-edits.js';
 
 const INIT = ['init', '--template', 'react'];
@@ -14,16 +15,6 @@ const manifestOf = (folder: string) => JSON.parse(readFileSync(join(folder, 'pac
 async function outputOf(command: RunningCommand, exit = 0): Promise<string> {
   assert.equal(await command.exited, exit, command.out + command.err);
   return command.out + command.err;
-}
-
-async function createApplication(t: TestContext): Promise<string> {
-  const cwd = temporaryFolder(t);
-  await outputOf(trunkline(t, INIT, { cwd }));
-  mkdirSync(join(cwd, 'node_modules'));
-  symlinkSync(repository, join(cwd, 'node_modules/trunkline'));
-  for (const name of ['zod', 'jose', 'react', 'react-dom', '@types'])
-    symlinkSync(join(repository, 'node_modules', name), join(cwd, 'node_modules', name));
-  return cwd;
 }
 
 test('the template depends on the clone from which init ran, and on exact versions', async (t) => {

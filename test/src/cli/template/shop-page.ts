@@ -6,9 +6,9 @@ import { until } from '../../support/wait.js';
 /** The first load includes Vite's bundling of the dependencies. */
 const LIMIT = 90_000;
 
-/** The page of the React template, in a browser of its own. */
+/** The page of the React template. */
 export class ShopPage {
-  private constructor(readonly page: BrowserPage) {}
+  constructor(readonly page: BrowserPage) {}
 
   static async open(t: TestContext, url: string): Promise<ShopPage> {
     return new ShopPage(await (await Browser.start(t)).open(url));

@@ -1,0 +1,31 @@
+import { useEffect, useState } from 'react';
+import { flushSync } from 'react-dom';
+
+/** Carries the name of the user who is logged in, or an empty one after a logout, to the other tabs. */
+const otherTabs = new BroadcastChannel('login');
+
+export const announceLogout = () => otherTabs.postMessage('');
+
+/**
+ * Whether the page must discard its user's data. A token outlasts a logout, so the connection does not tell.
+ * @param user Empty until the page knows its user.
+ */
+export function useLoginEnd(user: string): boolean {
+  const [hasEnded, setEnded] = useState(false);
+
+  useEffect(() => {
+    const effect = new AbortController();
+    const { signal } = effect;
+    const onMessage = ({ data: current }: MessageEvent<string>) => {
+      if (current === '' || (user !== '' && current !== user)) setEnded(true);
+    };
+    otherTabs.addEventListener('message', onMessage, { signal });
+    if (user !== '') otherTabs.postMessage(user);
+    // The Back button can restore this page as it was left, and for another user.
+    addEventListener('pagehide', ({ persisted }) => persisted && flushSync(() => setEnded(true)), { signal });
+    addEventListener('pageshow', ({ persisted }) => persisted && location.reload(), { signal });
+    return () => effect.abort();
+  }, [user]);
+
+  return hasEnded;
+}
