@@ -20,19 +20,9 @@ interface ReloadAnswer extends EntryChanges {
   readonly live: readonly string[];
   readonly restart: readonly string[];
   readonly effects: readonly { readonly kind: string; readonly text: string }[];
+  /** Only in a dry run. */
+  readonly digest?: string;
 }
-
-/** Identifies a plan without its counts of clients and messages, which change all the time. */
-const outlineOf = ({ added, removed, changed, queues, live, restart, effects }: ReloadAnswer): string =>
-  JSON.stringify([
-    added,
-    removed,
-    changed,
-    queues,
-    live,
-    restart,
-    effects.filter(({ kind }) => ALARMING.includes(kind)).map(({ kind }) => kind),
-  ]);
 
 /** Shows the active configuration. A reload is first previewed with a dry run and can then be applied. */
 export function ConfigurationPage({ node }: { readonly node: string | undefined }) {
@@ -82,13 +72,9 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
                 <Changes changes={changes} />
               </>
             )}
-            run={async (shown) => {
+            run={async ({ digest }) => {
               setPreview(undefined);
-              if (outlineOf(await plan()) !== outlineOf(shown))
-                throw new Error(
-                  'Nothing was reloaded, because the changes are not those that were shown. Preview them again.',
-                );
-              const done = await act<ReloadAnswer>({ do: 'reload', node });
+              const done = await act<ReloadAnswer>({ do: 'reload', digest, node });
               setApplied(done);
               return done.unchanged ? 'No changes to apply.' : 'Configuration reloaded.';
             }}

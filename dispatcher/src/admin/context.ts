@@ -32,11 +32,15 @@ export interface ReloadReport {
   readonly diff: ConfigurationDiff;
   /** The configured queues that were added, changed and removed. Absent if there are none. */
   readonly queues?: QueueDiff;
+  /** In a dry run, identifies the active configuration and the files that were read. */
+  readonly digest?: string;
 }
 
 export interface ReloadOptions {
   /** Apply stricter queue limits even if they delete stored messages. Default: false. */
   readonly discard?: boolean;
+  /** The `digest` of a dry run. The reload is refused if the files or the active configuration have changed since. */
+  readonly digest?: string;
 }
 
 export interface OperatedCluster {

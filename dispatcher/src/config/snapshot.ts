@@ -57,6 +57,11 @@ export class ConfigurationSnapshot {
     return [...this.contents.keys()];
   }
 
+  /** The contents of all files, as a JSON value. They include secrets. */
+  get inputs(): unknown {
+    return [this.bytes.toBase64(), [...this.contents], [...this.contracts]];
+  }
+
   /** Rereads some of the key files, and accepts as many of the changed ones as leave the configuration valid. */
   renew(paths: readonly string[]): Renewal {
     const changed = new Map<string, string>();

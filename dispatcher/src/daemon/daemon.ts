@@ -23,6 +23,7 @@ import { dispatcherVersion } from '../version.js';
 import { createLog, type DaemonLog } from './log.js';
 import { Parts } from './parts.js';
 import type { PinoLogger } from './pino-logger.js';
+import { createReloadDigest } from './reload-digest.js';
 import { type Running, startParts } from './start-parts.js';
 
 export interface DaemonOptions {
@@ -55,6 +56,7 @@ type StartOptions = DaemonOptions | ObjectOptions;
 export class Daemon {
   readonly dispatcher: Dispatcher;
   private readonly reloads = new SerialQueue();
+  private readonly digestOf = createReloadDigest();
   /** The problems with changed key files that were logged last. */
   private keyFileProblems = '';
   private stopped: Promise<StopReport> | undefined = undefined;
@@ -155,7 +157,7 @@ export class Daemon {
    * Rereads the configuration file, applies it atomically and logs the outcome. Concurrent reloads run one at a time.
    * @throws ConfigurationError if the file is invalid.
    * @throws TrunklineError CONFIG_INVALID or OPTION_INVALID if the change needs a restart, turns authentication off,
-   * or would delete stored messages or give them to a different queue; or SHUTTING_DOWN.
+   * would delete stored messages or give them to a different queue, or does not match `digest`; or SHUTTING_DOWN.
    */
   reloadOrThrow(options: Lenient<ReloadOptions> = {}): Promise<ReloadReport> {
     this.parts.reopen();
@@ -167,11 +169,21 @@ export class Daemon {
    * same errors as `reloadOrThrow`.
    */
   async planReload(options: Lenient<ReloadOptions> = {}): Promise<ReloadReport> {
-    const snapshot = await this.origin.read();
+    const snapshot = await this.read(options);
     await this.prepare(snapshot.loaded.configuration, options);
     const { configuration, warnings } = snapshot.loaded;
     const ofFiles = [...(await checkHandlerModules(configuration)), ...(await checkCertificates(configuration))];
-    return withWarnings(this.running.plan(configuration, options), [...warnings, ...ofFiles]);
+    const report = withWarnings(this.running.plan(configuration, options), [...warnings, ...ofFiles]);
+    return { ...report, digest: this.digestOf(this.snapshot, snapshot) };
+  }
+
+  private async read({ digest }: Lenient<ReloadOptions>): Promise<ConfigurationSnapshot> {
+    const snapshot = await this.origin.read();
+    if (digest === undefined || digest === this.digestOf(this.snapshot, snapshot)) return snapshot;
+    throw new TrunklineError(
+      'CONFIG_INVALID',
+      'nothing was reloaded, because a file or the running dispatcher has changed since the dry run: preview the reload again',
+    );
   }
 
   /** Does the slow work of a reload. Rejects with all reasons to refuse it. */
@@ -188,7 +200,7 @@ export class Daemon {
   private async reloadNow(options: Lenient<ReloadOptions>): Promise<ReloadReport> {
     const { reloader } = this.dispatcher;
     try {
-      const snapshot = await this.origin.read();
+      const snapshot = await this.read(options);
       logWarnings(this.log, this.origin.file, snapshot.loaded.warnings);
       await this.prepare(snapshot.loaded.configuration, options);
       const report = await this.apply(snapshot, options);

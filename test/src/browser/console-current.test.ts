@@ -122,9 +122,10 @@ test('the console shows nothing that has gone', requires('chromium', 'axe-core')
     add('edited');
     await page.press('Reload');
     await page.shows(/Either all changes[\s\S]*edited/);
-    add('unseen');
+    // The lists of the plan are the same for this file.
+    write({ services: [...services, { code: 1500, name: 'edited', keep: 'last' }] });
     await page.press('Reload');
-    await page.shows(/Nothing was reloaded/);
+    await page.shows(/has changed since the dry run/);
     await page.press('Close');
     await hides(/previewed/);
     assert.equal(local.dispatcher.registry.service(1500), undefined);

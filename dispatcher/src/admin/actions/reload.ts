@@ -1,5 +1,6 @@
 import { queueChanges } from '../../routing/queue-diff.js';
 import type { ReloadReport } from '../context.js';
+import { invalid } from '../input.js';
 import type { Action } from '../operation.js';
 
 export const reload: Action = {
@@ -8,14 +9,24 @@ export const reload: Action = {
   inputs: {
     dryRun: { description: 'Report the changes without applying them.', type: 'boolean', default: false },
     discard: { description: 'Apply stricter queue limits even if they delete stored messages.', type: 'boolean' },
+    digest: {
+      description:
+        'The "digest" of a dry run. Nothing is applied if the files or the active configuration have changed since.',
+      type: 'string',
+    },
     all: {
       description:
         'Make every node of the cluster reload its own file. "nodes" has the changes or the "error" of each.',
       type: 'boolean',
     },
   },
-  async run(dispatcher, { dryRun, discard, all }) {
-    const report = reportOf(await dispatcher.reloadFile(dryRun as boolean, { discard: discard === true }));
+  check({ digest, all }) {
+    if (digest !== undefined && all === true)
+      invalid('all and digest cannot be combined: each node has its own digest');
+  },
+  async run(dispatcher, { dryRun, discard, digest, all }) {
+    const options = { discard: discard === true, ...(typeof digest === 'string' && { digest }) };
+    const report = reportOf(await dispatcher.reloadFile(dryRun as boolean, options));
     // In a cluster, each node gets the request without `all`.
     if (all === true) return { nodes: [{ node: '', ...report }] };
     const differing = dispatcher.cluster?.nodes().flatMap(({ node, differs }) => (differs ? node : [])) ?? [];
@@ -23,7 +34,7 @@ export const reload: Action = {
   },
 };
 
-function reportOf({ diff, queues, ended, moved, effects = [] }: ReloadReport): object {
+function reportOf({ diff, queues, ended, moved, effects = [], digest }: ReloadReport): object {
   const { added, removed, changed } = diff.services;
   return {
     unchanged: diff.unchanged,
@@ -36,5 +47,6 @@ function reportOf({ diff, queues, ended, moved, effects = [] }: ReloadReport): o
     ended,
     moved,
     effects,
+    ...(digest !== undefined && { digest }),
   };
 }

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
+import { temporaryFolder } from '../../support/cli-daemon.js';
 import { InProcessDaemon, quiet } from '../../support/in-process-daemon.js';
 import { pushed } from '../../support/pushed.js';
 
@@ -28,7 +31,7 @@ test('a dry run reports the same changes as the reload, without applying them', 
     ['live', 'live'],
   );
   const done = await reload(false);
-  assert.deepEqual({ ...done, ended: 1 }, { ...report, ended: 1 });
+  assert.deepEqual({ ...done, ended: 1, digest: report.digest }, { ...report, ended: 1 });
   assert.equal(done.ended, report.ended);
   local.write('{"services": [');
   await assert.rejects(reload(true), /CONFIG_INVALID|trunkline.json/);
@@ -38,6 +41,47 @@ test('a dry run reports the same changes as the reload, without applying them', 
     log.items.map(({ action }) => action),
     ['reload (dry run)', 'reload', 'reload (dry run)'],
   );
+});
+
+test('a reload with the digest of a dry run applies only what that has read', async (t) => {
+  const [token, secretFile] = ['the-token-of-the-operator', join(temporaryFolder(t), 'secret')];
+  writeFileSync(secretFile, 'a'.repeat(32));
+  const settingsOf = (user: object) => ({
+    tokens: [token],
+    access: { roles: { user }, jwt: { secret: `\${file:${secretFile}}`, defaultRole: 'user' } },
+  });
+  const services = [{ code: '1-2' }];
+  const start = () => InProcessDaemon.start(t, services, settingsOf({ subscribe: [1] }));
+  const local = await start();
+  const write = (user: object) => local.write({ listen: ['tcp://127.0.0.1:0'], services, ...settingsOf(user) });
+  const reload = async (fields: object, { address } = local) => {
+    await using client = await connect(address, { ...quiet, token });
+    const answer = await client.request(0, { params: { do: 'reload', ...fields } });
+    return answer.json() as { digest: string; unchanged: boolean };
+  };
+  const preview = async (daemon = local) => (await reload({ dryRun: true }, daemon)).digest;
+  const isRefusedAfter = async (change: () => unknown) => {
+    const digest = await preview();
+    await change();
+    const { configuration } = local.dispatcher;
+    await assert.rejects(reload({ digest }), { message: /has changed since the dry run/ });
+    assert.equal(local.dispatcher.configuration, configuration);
+  };
+
+  // Nobody can compute the digest of a guessed secret, not even with a dispatcher of their own.
+  assert.notEqual(await preview(), await preview(await start()));
+  write({ subscribe: [1, 2] });
+  await isRefusedAfter(() => write({ subscribe: [1, 2], admin: ['queues'] }));
+  await isRefusedAfter(() => writeFileSync(secretFile, 'b'.repeat(32)));
+  // The same file has other effects once another operator has applied a different one.
+  await isRefusedAfter(async () => {
+    write({ subscribe: [2] });
+    await reload({});
+    write({ subscribe: [1, 2], admin: ['queues'] });
+  });
+  await assert.rejects(reload({ digest: await preview(), all: true }), { code: 'PARAMS_INVALID' });
+  assert.equal((await reload({ digest: await preview() })).unchanged, false);
+  assert.equal((await reload({ dryRun: true })).unchanged, true);
 });
 
 test('the configuration view includes defaults and redacts secrets', async (t) => {

@@ -1,0 +1,12 @@
+import { createHmac, randomBytes } from 'node:crypto';
+import type { ConfigurationSnapshot } from '../config/snapshot.js';
+
+/** Returns a function that identifies a reload by the active configuration and by everything that the reload has read. */
+export function createReloadDigest(): (active: ConfigurationSnapshot, next: ConfigurationSnapshot) => string {
+  // The files contain secrets, which a plain hash would let the reader of a digest guess offline.
+  const key = randomBytes(32);
+  return (active, next) =>
+    createHmac('sha256', key)
+      .update(JSON.stringify([active.inputs, next.inputs, process.env]))
+      .digest('hex');
+}
