@@ -49,6 +49,8 @@ its files exists, nothing is written. See docs/tutorial.md.`,
   },
 };
 
+const withoutCredentials = (origin: string): string => origin.replace(/(?<=https?:\/\/)[^/]*@/, '');
+
 /** Writes a template, and returns the lines to print. */
 function createApplication(template: string, directory: string, from: string | undefined): string[] {
   const origin = from === undefined ? installedOrigin(packageFolder) : namedOrigin(from);
@@ -56,8 +58,7 @@ function createApplication(template: string, directory: string, from: string | u
   const folder = resolve(directory);
   return [
     `Created an application in ${folder}`,
-    // A URL can contain a password or token.
-    `It gets Trunkline from ${origin.replace(/(?<=https?:\/\/)[^/]*@/, '')}`,
+    `It gets Trunkline from ${withoutCredentials(origin)}`,
     '',
     folder === process.cwd() ? 'Next, run:' : `Next, in ${directory}, run:`,
     '',
@@ -75,11 +76,10 @@ function createStarter(directory: string): string[] {
     return writeNewFile(file, text) ? [`wrote ${file}`, purpose] : [`kept ${file}`, 'already exists'];
   });
   const where = folder === process.cwd() ? '' : ` in ${directory}`;
-  const install = [`First, install the package${where}:`, '', `  npm install ${packageFolder}`, ''];
   return [
     ...columns(rows),
     '',
-    ...(findsPackage(folder) ? [] : install),
+    ...(findsPackage(folder) ? [] : installation(where)),
     `Next,${where === '' ? '' : `${where},`} run each command in a separate terminal:`,
     '',
     '  npx trunkline dispatcher',
@@ -88,6 +88,23 @@ function createStarter(directory: string): string[] {
     '',
     'The console is then at the link that the dispatcher prints.',
   ];
+}
+
+/** Returns the lines that say how to install the package. npm cannot install it from another project's `node_modules`. */
+function installation(where: string): string[] {
+  try {
+    const origin = withoutCredentials(installedOrigin(packageFolder)).replace(/^file:/, '');
+    const word = /^[\w@+=:./#-]+$/.test(origin) ? origin : `"${origin}"`;
+    return [`First, install the package${where}:`, '', `  npm install ${word}`, ''];
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    return [
+      `First, install the package${where}, with its tarball, git URL or folder as ORIGIN:`,
+      '',
+      '  npm install ORIGIN',
+      '',
+    ];
+  }
 }
 
 /** Whether the `trunkline` package can be imported from this directory. */

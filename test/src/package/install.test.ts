@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, renameSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
 import { publint } from 'publint';
+import { temporaryFolder } from '../support/cli-daemon.js';
 import { RunningCommand } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -35,6 +36,17 @@ test('the tarball installs into an empty folder without running scripts', requir
   await t.test('the command line works with providers and subscribers written as ES modules and as CommonJS', () =>
     assertWorks(installation),
   );
+
+  await t.test('init in another folder names the tarball, or no path if npm has no record of it', async (t) => {
+    const binary = join(installation.folder, 'node_modules/trunkline/cli/bin/trunkline.js');
+    const printed = async () =>
+      /^ {2}npm install (.*)$/m.exec(await run(t, temporaryFolder(t), 'node', binary, 'init'))![1];
+    assert.equal(await printed(), tarball);
+    const record = join(installation.folder, 'node_modules/.package-lock.json');
+    renameSync(record, `${record}.away`);
+    t.after(() => renameSync(`${record}.away`, record));
+    assert.equal(await printed(), 'ORIGIN');
+  });
 
   await t.test('require and import return the same module for every entry point', async () => {
     const program = `const load = async (name) => {
