@@ -2,6 +2,7 @@ import { type Listener, type Session, SessionHost } from '@trunkline/proto/inter
 import type { Principal } from './access/access.js';
 import { AuditTrail } from './access/audit.js';
 import { Authenticator } from './access/authenticator.js';
+import { reportedUser } from './access/user-name.js';
 import type { OperatedBroker } from './admin/amqp/broker.js';
 import type { Admin } from './admin/index.js';
 import { toNative, withHeaders } from './amqp/broker/format/native-form.js';
@@ -133,7 +134,7 @@ export class Modules {
   private createPeerTable(): PeerTable {
     const { maxFilters } = this.options.configuration.session;
     return new PeerTable(this.core, maxFilters, this.providers.currentHold, (peer, principal) =>
-      this.authenticator.principals.add(principal, new SessionAccess(peer, this.authenticator)),
+      this.authenticator.principals.add(principal, new SessionAccess(peer)),
     );
   }
 
@@ -179,7 +180,7 @@ export class Modules {
         this.departures?.refuseHello(hello, principal as Principal) ??
         userLimits.refuseHello(hello, link, principal as Principal),
       maxMessageOf: (principal, usual) => (principal as Principal).role.maxMessage(usual),
-      userOf: (principal) => this.authenticator.userOf(principal as Principal),
+      userOf: (principal) => reportedUser(principal as Principal),
       onFull: (link, message) => void this.core.limits.exceeded('sessions', unauthenticatedSubject(link), message),
     });
   }

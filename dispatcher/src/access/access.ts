@@ -1,4 +1,4 @@
-import { type Log, sameText, TrunklineError } from '@trunkline/proto/internal';
+import { isWellFormed, type Log, sameText, TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { AccessValues } from '../options/tables/access.js';
 import { AuthenticationError, quoted } from './authentication-error.js';
 import { forEndUsers } from './end-user-roles.js';
@@ -115,6 +115,8 @@ export interface Principal {
   readonly claimedRoles?: readonly string[];
   /** Returns the claims of a JWT. */
   readonly readClaims?: () => unknown;
+  /** Identifies the user of a JWT whose name does not. */
+  readonly claimsHash?: string | undefined;
   /** Authentication method, which determines how the client is checked again after a reload. */
   readonly by: 'nothing' | 'text' | 'hash' | 'signature' | 'key' | 'certificate' | 'password';
   /** The token, hash or public key with which the client is checked again. Never show or log this value. */
@@ -130,6 +132,8 @@ export interface Principal {
 const MAX_TOKEN = 20 * 1024;
 /** Length to which the name in a JWT is cut, in characters. */
 export const MAX_JWT_NAME = 256;
+/** The claims that differ between two tokens with otherwise equal contents. */
+const PER_TOKEN_CLAIMS = ['exp', 'iat', 'nbf', 'jti'];
 /** Matches a loopback address, as a socket reports it. */
 const LOOPBACK = /^((::ffff:)?127\.[\d.]+|::1)$/;
 /** Matches a JWT: three base64url parts, of which the first decodes to text starting with `{"`. */
@@ -288,10 +292,20 @@ export class Access {
         return rejected(
           `none of the token's roles ${quoted(roles)} is in "access.jwt.roles", and "access.jwt.defaultRole" is not set`,
         );
-      return { name, role, claimedRoles: roles, readClaims, by: 'signature', proof: token, expires };
+      const claimsHash = this.claimsHashOf(name, readClaims);
+      return { name, role, claimedRoles: roles, readClaims, claimsHash, by: 'signature', proof: token, expires };
     } catch (error) {
       return asRejection(error);
     }
+  }
+
+  /** Without a complete name, any lasting claim may be the one that distinguishes two users. */
+  private claimsHashOf(name: string, readClaims: () => unknown): string | undefined {
+    if (name !== '' && name.length < MAX_JWT_NAME && isWellFormed(name)) return undefined;
+    const claims = Object.entries(readClaims() as object)
+      .filter(([claim]) => !PER_TOKEN_CLAIMS.includes(claim))
+      .sort(([a], [b]) => (a < b ? -1 : 1));
+    return this.tools!.sha256(writeJson(claims)!).slice(0, 32);
   }
 
   private roleOfToken(

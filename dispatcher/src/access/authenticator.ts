@@ -12,7 +12,6 @@ import { AuthenticationError } from './authentication-error.js';
 import type { ClaimWarnings } from './claim-warnings.js';
 import { type ExpiryClock, LivePrincipals } from './live-principals.js';
 import { RecentMap } from './recent-map.js';
-import { reportedUser } from './user-name.js';
 
 /** Bounds the verified tokens that are kept: about 8,000 of the usual length. */
 const TOKEN_CHARACTERS = 4 * 1024 * 1024;
@@ -181,11 +180,6 @@ export class Authenticator {
     const found = checked ?? new TrunklineError('UNAUTHENTICATED', 'the configuration has changed');
     if (found instanceof TrunklineError) this.logFailure(found, principal.name, address, principal.by === 'signature');
     return found;
-  }
-
-  /** Returns the user ID that is reported to a client with this principal. */
-  userOf(principal: Principal): string {
-    return reportedUser(principal, this.services.credentials);
   }
 
   /** Counts a login if it has succeeded and is not anonymous. */

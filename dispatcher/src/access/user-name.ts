@@ -1,12 +1,9 @@
-import { isWellFormed, TrunklineError, writeJson } from '@trunkline/proto/internal';
-import { type CredentialTools, isUnchecked, MAX_JWT_NAME, type Principal } from './access.js';
+import { isWellFormed, TrunklineError } from '@trunkline/proto/internal';
+import { isUnchecked, MAX_JWT_NAME, type Principal } from './access.js';
 
 /** Keeps the names of different kinds of credentials apart. The name of a JWT has no prefix. */
 const PREFIXES = { hash: 'token:', password: 'user:', key: 'key:', certificate: 'certificate:' } as const;
 const RESERVED = Object.values(PREFIXES);
-
-/** The claims that differ between two tokens with otherwise equal contents. */
-const PER_TOKEN_CLAIMS = ['exp', 'iat', 'nbf', 'jti'];
 
 const refusal = (problem: string): TrunklineError =>
   new TrunklineError('FORBIDDEN', `the service is per user, but ${problem}`);
@@ -23,18 +20,16 @@ export function userOf({ by, name }: Principal): string {
   return by === 'signature' ? name : PREFIXES[by] + name;
 }
 
-/** Returns the user ID that is reported to a client. It stays the same when its token is rotated (PROTOCOL.md §52). */
-export function reportedUser(principal: Principal, tools: CredentialTools | undefined): string {
-  const { by, name } = principal;
+/**
+ * Returns the user ID that is reported to a client, and that owns its command keys. It stays the same when its token is
+ * rotated (PROTOCOL.md §52).
+ */
+export function reportedUser(principal: Principal): string {
+  const { by, name, claimsHash } = principal;
   if (by === 'nothing') return isUnchecked(principal) ? '' : 'anonymous';
   if (by === 'text') return 'shared';
   if (by !== 'signature') return PREFIXES[by] + name.toWellFormed();
-  if (name !== '' && name.length < MAX_JWT_NAME && isWellFormed(name)) return `jwt:${name}`;
-  // Without a name, any lasting claim may be the one that distinguishes two users.
-  const claims = Object.entries(principal.readClaims!() as object)
-    .filter(([claim]) => !PER_TOKEN_CLAIMS.includes(claim))
-    .sort(([a], [b]) => (a < b ? -1 : 1));
-  return `claims-${tools!.sha256(writeJson(claims)!).slice(0, 32)}`;
+  return claimsHash === undefined ? `jwt:${name}` : `claims-${claimsHash}`;
 }
 
 function checkJwtName(name: string): void {

@@ -85,9 +85,12 @@ export class Users {
     return this.all.size;
   }
 
-  /** Returns the user of a client. A new user stays in the table only while it is retained. */
-  find({ name }: Principal, address: string): User {
-    const key = name === '' ? `address ${networkOf(address)}` : `name ${name}`;
+  /**
+   * Returns the user of a client. A new user stays in the table only while it is retained. A JWT without a name counts by
+   * its address, because a random claim would give each of its tokens new limits.
+   */
+  find({ by, name }: Principal, address: string): User {
+    const key = name === '' ? `address ${networkOf(address)}` : `${by} ${name}`;
     return this.all.get(key) ?? new User(key, this.all);
   }
 }

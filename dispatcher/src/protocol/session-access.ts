@@ -1,9 +1,9 @@
 import { payload, Type } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import type { Revocation } from '../access/audit.js';
-import type { Authenticator } from '../access/authenticator.js';
 import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
+import { reportedUser } from '../access/user-name.js';
 import type { Peer } from '../peers/peer.js';
 import { unknownOutcome } from '../streams/commands/command.js';
 import { revoke } from '../streams/delivery/announcements.js';
@@ -12,10 +12,7 @@ import { StreamMember } from '../streams/delivery/member.js';
 
 /** Applies changed permissions to an open session. */
 export class SessionAccess implements PrincipalHolder {
-  constructor(
-    private readonly peer: Peer,
-    private readonly authenticator: Authenticator,
-  ) {}
+  constructor(private readonly peer: Peer) {}
 
   accessRevoked(revocation: Revocation): void {
     this.peer.revoke(revocation);
@@ -30,7 +27,7 @@ export class SessionAccess implements PrincipalHolder {
     const { session, principal } = this.peer;
     // The client would otherwise close at its next reconnect, long after the reload that has caused it.
     if (session.state === 'open' && session.peerHas('identity'))
-      session.send({ type: Type.EXPIRY }, payload.expiry.encode({ user: this.authenticator.userOf(principal) }));
+      session.send({ type: Type.EXPIRY }, payload.expiry.encode({ user: reportedUser(principal) }));
     const message = 'the service is per user, and a reload has changed the name of the client: subscribe again';
     for (const member of subscriptionsOf(this.peer)) {
       if (isPerUser(member)) forbid(member, message);

@@ -1,6 +1,7 @@
 import { isRenamedUser } from '@trunkline/proto/internal';
 import type { Access, Principal } from '../access/access.js';
 import type { Authenticator } from '../access/authenticator.js';
+import { reportedUser } from '../access/user-name.js';
 import { counted } from '../core/words.js';
 import { sameValue } from '../options/json.js';
 import type { Peer } from '../peers/peer.js';
@@ -87,12 +88,11 @@ class Losses {
     const { principal } = peer;
     const kept = access.recheck(principal);
     const next = kept ?? access.identifyAgain(principal);
-    const { authenticator } = this.connected;
     const closes =
       next !== undefined &&
       next.name !== principal.name &&
       peer.session.peerHas('identity') &&
-      isRenamedUser(authenticator.userOf(principal), authenticator.userOf(next));
+      isRenamedUser(reportedUser(principal), reportedUser(next));
     if (!closes && kept !== undefined && kept.name !== principal.name) {
       for (const member of subscriptionsOf(peer))
         if (isPerUser(member)) this.atService(member.code, 'renamed', member.requestCount);

@@ -1,5 +1,6 @@
 import { payload, reportFault, TrunklineError, Type } from '@trunkline/proto/internal';
 import type { Authenticator, AuthResult } from '../access/authenticator.js';
+import { reportedUser } from '../access/user-name.js';
 import type { Peer } from '../peers/peer.js';
 
 const MAX_U32 = 2 ** 32 - 1;
@@ -46,8 +47,8 @@ export class TokenRenewals {
       this.sendExpiry(peer, found);
       return;
     }
-    const user = this.authenticator.userOf(found);
-    const isOtherUser = peer.session.peerHas('identity') && user !== this.authenticator.userOf(peer.principal);
+    const user = reportedUser(found);
+    const isOtherUser = peer.session.peerHas('identity') && user !== reportedUser(peer.principal);
     if (!isOtherUser && peer.login!.renew(found)) this.sendExpiry(peer);
     else {
       peer.core.audit.note(peer.subject, 'renew', found.name, 'FORBIDDEN');

@@ -1,6 +1,7 @@
 // Proves that a resent command has not started (PROTOCOL.md §43.2). Only the dispatcher that held the command's first
 // session can start it, and there a started command is running, has a kept outcome, or counts as forgotten.
 import { Fifo, keyOf, paramsKey } from '@trunkline/proto/internal';
+import { reportedUser } from '../../access/user-name.js';
 import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { OUTCOME_LIFETIME } from './kept-outcomes.js';
@@ -16,7 +17,7 @@ const scopes = new WeakMap<Peer['principal'], string>();
 export function scopeOf({ principal }: Peer): string {
   const scope = scopes.get(principal);
   if (scope !== undefined) return scope;
-  return scopes.set(principal, JSON.stringify([principal.by, principal.name])).get(principal)!;
+  return scopes.set(principal, JSON.stringify(reportedUser(principal))).get(principal)!;
 }
 
 /** What the dispatcher knows about the commands that were first sent in one session. */
