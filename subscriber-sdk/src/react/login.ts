@@ -1,5 +1,5 @@
 import { createUserCheck, messageOf, TrunklineError, type UserCheck } from '@trunkline/proto/internal';
-import { isUnnamedJwt, rankOf, userOf } from './token-user.js';
+import { isUnnamedJwt, mayBeOtherUser, rankOf, userOf } from './token-user.js';
 
 export type TokenFunction = () => string | Promise<string>;
 
@@ -35,6 +35,8 @@ export class Login {
   private readonly checkReportedUser = createUserCheck();
   /** The token that identifies this login's user. */
   private userToken: string | undefined = undefined;
+  /** The latest token that the dispatcher has accepted, and the user that it has reported. */
+  private accepted = { token: '', user: '' };
   /** The latest token that a connection has received from the function. */
   private usedToken = '';
   private hasRenderedSinceUse = false;
@@ -79,8 +81,17 @@ export class Login {
    * Shared by the login's connections, because the dispatcher may distinguish users whose tokens look alike. If only the
    * page knows the claim that names the user, `admit` decides.
    */
-  readonly checkUser: UserCheck = (user, token) =>
-    this.owner.userClaim !== undefined && user.startsWith('claims-') ? undefined : this.checkReportedUser(user, token);
+  readonly checkUser: UserCheck = (user, token) => {
+    if (this.owner.userClaim !== undefined && user.startsWith('claims-')) return undefined;
+    const error = this.checkReportedUser(user, token);
+    if (error === undefined && user !== '') this.accepted = { token: token ?? this.accepted.token, user };
+    return error;
+  };
+
+  /** Whether a token differs in a claim that may name the dispatcher's user. A `userClaim` settles which one does. */
+  changesReportedUser(token: string): boolean {
+    return this.owner.userClaim === undefined && mayBeOtherUser(token, this.accepted);
+  }
 
   /** Calls a token function and reports its failure, which may be temporary and therefore does not end the login. */
   private call(token: TokenFunction): string | Promise<string> {
@@ -225,7 +236,7 @@ export class Login {
 
   private isOwnToken(token: string): boolean {
     const { userClaim } = this.owner;
-    return userOf(token, userClaim) === userOf(this.userToken ?? '', userClaim);
+    return userOf(token, userClaim) === userOf(this.userToken ?? '', userClaim) && !this.changesReportedUser(token);
   }
 
   private isOtherUser(token: unknown): boolean {

@@ -167,6 +167,7 @@ function useLogin(
   }, [login]);
   // After an update during a render, React repeats the render before it reaches the children.
   if (typeof token === 'function' && login.isOver(token)) replace();
+  if (typeof token === 'string' && login.changesReportedUser(token)) replace();
   useEffect(() => login.mount(), [login]);
   useEffect(() => login.rendered());
   return login;

@@ -12,10 +12,16 @@ export const rankOf = (token: string): number => (JWT.test(token) ? 2 : /[\s<{]/
 /** Neighbouring 64-bit IDs would be equal as numbers. */
 const quoteNumbers = (json: string) => json.replace(STRING_OR_NUMBER, (text, number) => (number ? `"${text}"` : text));
 
+/** @throws if the token is a malformed JWT. */
+function claimsText(token: string): string {
+  const [, payload = ''] = JWT.exec(token) ?? [];
+  const bytes = atob(payload.replaceAll('-', '+').replaceAll('_', '/'));
+  return new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)));
+}
+
 function readJwt(token: string, userClaim: string | undefined): { user: string; isNamed: boolean } | undefined {
   try {
-    const [, payload = ''] = JWT.exec(token) ?? [];
-    const text = atob(payload.replaceAll('-', '+').replaceAll('_', '/'));
+    const text = claimsText(token);
     const claims: Record<string, unknown> = JSON.parse(userClaim === undefined ? text : quoteNumbers(text));
     const name = claimAt(claims, userClaim ?? 'sub');
     const isNamed = typeof name === 'string' && name !== '';
@@ -33,3 +39,26 @@ export const userOf = (token: string, userClaim?: string): string => readJwt(tok
 
 export const isUnnamedJwt = (token: string, userClaim?: string): boolean =>
   readJwt(token, userClaim)?.isNamed === false;
+
+/** Whether `next` has the name at every path at which `known` has it. */
+function keepsName(known: unknown, next: unknown, name: string): boolean {
+  if (typeof known !== 'object' || known === null) return known !== name || next === name;
+  return Object.entries(known).every(([key, value]) => keepsName(value, Object(next)[key], name));
+}
+
+/**
+ * Whether the dispatcher may see another user in a token than the one that it has reported for `known`. The page does not
+ * know `access.jwt.user`, but that claim is one of those that contain the reported name (PROTOCOL.md §52).
+ */
+export function mayBeOtherUser(token: string, known: { readonly token: string; readonly user: string }): boolean {
+  if (token === known.token) return false;
+  try {
+    const lastingOf = (jwt: string) => claimsText(jwt).replaceAll(PER_TOKEN_CLAIMS, '');
+    if (known.user.startsWith('claims-')) return lastingOf(token) !== lastingOf(known.token);
+    if (!known.user.startsWith('jwt:')) return false;
+    const claimsOf = (jwt: string): unknown => JSON.parse(quoteNumbers(claimsText(jwt)));
+    return !keepsName(claimsOf(known.token), claimsOf(token), known.user.slice('jwt:'.length));
+  } catch {
+    return true;
+  }
+}

@@ -60,10 +60,11 @@ test('React hooks', requires('chromium'), async (t) => {
   target.port = Number(new URL(local.dispatcher.addresses[1]!).port);
   const provider = await connect(local.address, { ...quiet, token: key.sign({ sub: 'provider', role: 'owner' }) });
   t.after(() => provider.close());
-  provider.provide(1, (request) => {
+  const provideUsers = (request: Subscription) => {
     for (const user of ['ada', 'bob']) request.respond(JSON.stringify(user), { key: user });
     request.loaded();
-  });
+  };
+  provider.provide(1, provideUsers);
   const requests: Subscription[] = [];
   provider.provide(2, (request) => void requests.push(request));
   const nextRequest = async () => {
@@ -227,6 +228,33 @@ test('React hooks', requires('chromium'), async (t) => {
     for (const { principal, session } of local.dispatcher.peers.values())
       if (principal.name === user) session.close('SESSION_LOST', 'the test has closed the session', true);
   };
+
+  for (const [kind, prefix, kept] of [
+    ['string', '', 'stale ada,live ada'],
+    ['token function', '() => ', 'live ada'],
+    ['promise', 'async () => ', 'live ada'],
+  ]) {
+    await t.test(`a ${kind} starts over if a claim changes in which only the dispatcher finds the user`, async (t) => {
+      const roles = { viewer: { subscribe: [1], filter: 'key == claims.row' }, owner: { provide: 'all' } };
+      const other = await InProcessDaemon.start(t, [{ code: 1, keep: 'lastPerKey' }], {
+        listen: ['tcp://127.0.0.1:0', { address: 'ws://127.0.0.1:0', origins: [origin] }],
+        access: { roles, jwt: { ...jwt, roles: Object.keys(roles), user: 'account.id' } },
+      });
+      const backend = await connect(other.address, { ...quiet, token: key.sign({ role: 'owner' }) });
+      t.after(() => backend.close());
+      backend.provide(1, provideUsers);
+      const address = other.dispatcher.addresses[1];
+      const show = (id: unknown, row: string, csrf: string) =>
+        `show({ address: '${address}', token: ${prefix}'${key.sign({ account: { id }, row, csrf })}' }, 1)`;
+      await rendersOf(show(7, 'ada', 'a'), 'live ada');
+      const refreshed = await rendersOf(show(7, 'ada', 'b'), 'live ada');
+      assert.equal(refreshed.join(), kept);
+      const switched = await rendersOf(show('Zoë', 'bob', 'c'), 'live bob');
+      assert.doesNotMatch(switched.slice(prefix!.startsWith('async') ? 1 : 0).join(), /ada/);
+      await rendersOf(show(7, 'ada', 'd'), 'live ada');
+      await page.run('reset()');
+    });
+  }
 
   // With this `userClaim`, only the dispatcher can distinguish the two users.
   const alike = `userClaim: 'aud'`;
