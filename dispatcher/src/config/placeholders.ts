@@ -191,7 +191,10 @@ export class Placeholders {
         if (value.length >= MIN_SECRET) this.hidden.set(value, placeholder);
         // The result can be a valid URL, whose host is the user name.
         if (credentials?.includes(placeholder) && /[/?#\\]/.test(value))
-          this.document.warn(path, `the value of ${placeholder} changes the host of the URL; ${ENCODE_CREDENTIALS}`);
+          this.document.reportUnusable(
+            [...path],
+            `the value of ${placeholder} changes the host of the URL; ${ENCODE_CREDENTIALS}`,
+          );
       }
       return result;
     } catch (error) {

@@ -23,15 +23,15 @@ test('a password that makes its URL invalid is named as the cause, and is not sh
   assert.throws(() => parse({ http: 'https://api.example:port' }), /valid host and port/);
 });
 
-test('a password that changes the host of its URL causes a warning', () => {
-  const warningsOf = (http: string, PASSWORD: string) =>
-    parse({ http }, { PASSWORD })
-      .warnings.map(({ message }) => message)
-      .filter((message) => message.includes('changes the host'));
-  for (const password of ['2027/abcdef', '/abcdef', '2027?abcdef', 'a@b/cdef'])
-    assert.match(warningsOf(WITH_PASSWORD, password).join(), /^the value of \$\{PASSWORD\} changes the host/);
-  assert.deepEqual(warningsOf(WITH_PASSWORD, '2027%2Fabcdef'), []);
-  assert.deepEqual(warningsOf(`https://api.example:8443/\${PASSWORD}/@scope`, 'a/b'), []);
+test('a password that changes the host of its URL is an error', () => {
+  for (const PASSWORD of ['2027/abcdef', '/abcdef', '2027?abcdef', 'a@b/cdef']) {
+    const isRight = ({ message }: Error) =>
+      /the value of \$\{PASSWORD\} changes the host/.test(message) && !/cdef/.test(message);
+    assert.throws(() => parse({ http: WITH_PASSWORD }, { PASSWORD }), isRight);
+    assert.throws(() => parse({ http: 'https://api.example', oauth: { url: WITH_PASSWORD } }, { PASSWORD }), isRight);
+  }
+  assert.deepEqual(parse({ http: WITH_PASSWORD }, { PASSWORD: '2027%2Fabcdef' }).warnings, []);
+  assert.deepEqual(parse({ http: `https://api.example:8443/\${PASSWORD}/@scope` }, { PASSWORD: 'a/b' }).warnings, []);
 });
 
 test('a header that names a format is no secret', () => {
