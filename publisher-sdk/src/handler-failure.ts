@@ -16,6 +16,9 @@ const FAILURES: readonly ErrorCode[] = [
   'CLOSED',
 ];
 
+/** Codes whose messages can quote a body, its keys, or the exception of a getter or `toJSON` method. */
+const QUOTING: readonly ErrorCode[] = ['BODY_INVALID', 'META_INVALID'];
+
 /** What becomes of a value that a handler has thrown. */
 export interface HandlerFailure {
   /** The error that subscribers receive. */
@@ -48,7 +51,7 @@ function sendable(thrown: unknown): TrunklineError | undefined {
     if (!/^\w{1,64}$/.test(code) || code === 'COMPLETED' || (exit !== undefined && (exit | 0) !== exit))
       return undefined;
     // A message may contain lone surrogates, which cannot be encoded as UTF-8.
-    const text = message.slice(0, MAX_MESSAGE).toWellFormed();
+    const text = QUOTING.includes(code) ? undefined : message.slice(0, MAX_MESSAGE).toWellFormed();
     return new TrunklineError(code.toWellFormed() as ErrorCode, text, { retryable: retryable === true, exit });
   } catch {
     return undefined;

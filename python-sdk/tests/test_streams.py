@@ -248,6 +248,8 @@ async def test_subscribers_see_a_trunkline_error_but_no_other_exception(address,
     assert [each.code for each in (*others, body)] == ["HANDLER_FAILED"] * 3 + ["BODY_INVALID"]
     assert "a secret" in caplog.text
     assert "a secret" not in str(others[0])
+    assert body.message == "the body cannot be encoded or decoded"
+    assert "the body cannot be encoded: " in caplog.text
 
 
 @in_loop

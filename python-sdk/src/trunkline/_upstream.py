@@ -30,6 +30,11 @@ NOT_ACCEPTED = 1
 # The `sequence` of a NOT_PROVIDED for a command whose handler has not been called (M-220).
 NOT_STARTED = 1
 WAITING = payloads.Status("stale", "waiting for the previous handler to stop and the new one to start")
+# These replace messages that can quote a body, its keys, or the exception of a serializer.
+_UNQUOTED = {
+    "BODY_INVALID": "the body cannot be encoded or decoded",
+    "META_INVALID": "the tag, key or attributes cannot be encoded or decoded",
+}
 
 Output: TypeAlias = Content | Stale | Live | Gap | SnapshotEnd
 
@@ -61,6 +66,7 @@ def _reportable(error: TrunklineError) -> TrunklineError:
     """Returns a copy that the protocol can carry. An error from a nested call must not look like a success."""
     try:
         code, message = shorten(str(error.code), 64), shorten(str(error.message), MAX_ERROR_MESSAGE)
+        message = _UNQUOTED.get(code, message)
         status = None if error.exit is None else check_integer("exit", error.exit, -(2**31), 2**31 - 1)
         if code not in ("", "COMPLETED"):
             return TrunklineError(code, message, retryable=bool(error.retryable), exit=status)

@@ -69,8 +69,11 @@ test('an empty answer is cached like any other', async () => {
 test('a function, generator or stream fails the call, and the stream is closed', async () => {
   const stream = new PassThrough();
   for (const handler of [() => () => {}, function* () {}, async function* () {}, async () => stream]) {
-    const { request, errors } = await serve(handler);
-    await assert.rejects(request(), { code: 'BODY_INVALID', message: /use provide for a stream/ });
+    const { provider, request, errors } = await serve(handler);
+    const reported: string[] = [];
+    provider.on('error', ({ message }) => reported.push(message));
+    await assert.rejects(request(), { code: 'BODY_INVALID' });
+    assert.match(reported.join(), /use provide for a stream/);
     assert.deepEqual(errors, ['BODY_INVALID']);
   }
   assert.ok(stream.destroyed);
