@@ -3,6 +3,7 @@ import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/internal/c
 import { isOpen } from '../routing/plan/clients.js';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
+import { fitCompilersTo } from './process-memory.js';
 
 /** Redirects Node.js process warnings to the log, because the default handler blocks on a slow standard error. */
 function logWarnings(log: DaemonLog): void {
@@ -76,7 +77,9 @@ export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> 
   const handlers = { SIGHUP: reload, SIGTERM: stop, SIGINT: stop };
   for (const [signal, handler] of Object.entries(handlers)) process.on(signal, handler);
   try {
-    printConsoleUrl(await starting);
+    const started = await starting;
+    fitCompilersTo(started.dispatcher.core.memory.limit);
+    printConsoleUrl(started);
     await done;
     process.off('SIGHUP', reload);
   } catch (error) {

@@ -439,7 +439,7 @@ export class MemoryBudget implements Flushable {
 
   /**
    * Collects garbage when the process is idle. V8 would not, so the memory of a purged queue would never be released.
-   * Also collects it when resident size is critical, because V8's heap cannot reuse the memory that the allocator keeps.
+   * When resident size is critical, also collects it and trims the allocator, whose free memory V8's heap cannot reuse.
    */
   private tick(): void {
     const wasIdle = this.idle;
@@ -450,6 +450,7 @@ export class MemoryBudget implements Flushable {
       meter.collect(probe);
       this.checkStreams();
     }
+    if (isCritical) meter.trim(probe);
     this.idle = true;
     this.review();
     if (this.underPressure) this.onPressure?.();

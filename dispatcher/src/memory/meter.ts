@@ -24,6 +24,8 @@ const MAX_RING_GARBAGE = 1 / 32;
 /** Fraction of the memory limit above which resident size leaves so little room that `SMALL_GARBAGE` is worth collecting. */
 const CRITICAL_AT = 1.1;
 const SMALL_GARBAGE = 1 / 64;
+/** Trims of the allocator are separated by this multiple of their duration, which grows with the number of free blocks. */
+const TRIM_PAUSE_FACTOR = 49;
 
 /** Measures the actual memory use of the process. */
 export interface MemoryProbe {
@@ -34,6 +36,8 @@ export interface MemoryProbe {
   /** Returns the resident size of the process in bytes, which includes freed memory that the allocator keeps. */
   resident(): number;
   collectGarbage(): void;
+  /** Returns the freed memory that the allocator keeps to the operating system, if the platform allows that. */
+  trimAllocator(): void;
 }
 
 /** Measures the memory that the budget's accounts do not explain, and forces garbage collections near the limit. */
@@ -54,6 +58,7 @@ export class MemoryMeter {
   private evictedBefore = 0;
   private nextCollection = 0;
   private nextUrgentCollection = 0;
+  private nextTrim = 0;
 
   constructor(
     private readonly budget: Readonly<MemoryBudget>,
@@ -140,6 +145,15 @@ export class MemoryMeter {
     this.evictedBefore = budget.retained.rings.evictedBytes;
     this.stateBytes = budget.measureStates?.() ?? 0;
     this.overhead = this.overheadOf(this.other);
+  }
+
+  /** Trims the allocator, unless that would take too large a share of the time. */
+  trim(probe: MemoryProbe): void {
+    const start = this.clock.now();
+    if (start < this.nextTrim) return;
+    probe.trimAllocator();
+    const end = this.clock.now();
+    this.nextTrim = end + (end - start) * TRIM_PAUSE_FACTOR;
   }
 
   private overheadOf(other: number): number {

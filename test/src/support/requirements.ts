@@ -139,6 +139,7 @@ const isGitClone = (): boolean => succeeds('git', ['ls-files', '--error-unmatch'
 
 export const requirements = {
   linux: { isMet: () => process.platform === 'linux', remedy: 'run the tests on Linux' },
+  glibc: { isMet: () => succeeds('getconf', ['GNU_LIBC_VERSION']), remedy: 'run the tests on Linux with glibc' },
   sh: programs(['sh'], ['dash']),
   bash: programs(['bash']),
   zsh: programs(['zsh']),

@@ -5,7 +5,7 @@ import { MIB } from '../../options/units.js';
 
 const CHECK_MS = 200;
 /** Memory outside V8's statistics, without the executable, which this process shares with the dispatcher. */
-const NATIVE_BYTES = 24 * MIB;
+const NATIVE_BYTES = 16 * MIB;
 /** Growth, at least, after which garbage is collected, so that the dispatcher does not refuse streams because of it. */
 const COLLECT_AFTER = 32 * MIB;
 /** Time after which a grown process collects garbage anyway, in ms. An idle one would keep that of ended streams. */

@@ -51,6 +51,8 @@ function contentsOf(packed: PackedContents): StoreContents {
  * for the guarantees.
  */
 export class SqliteStore implements Store {
+  /** Number of worker threads that the stores of this process are running. */
+  static threads = 0;
   private worker: Worker | undefined = undefined;
   private readonly pending = new Map<number, PendingRequest>();
   private readonly mailbox = new Mailbox();
@@ -79,6 +81,8 @@ export class SqliteStore implements Store {
       ...(typed ? { execArgv: [] } : {}),
     });
     this.worker = worker;
+    SqliteStore.threads++;
+    worker.once('exit', () => SqliteStore.threads--);
     this.closedReason = undefined;
     worker.on('message', (reply: StoreReply) => this.onReply(reply));
     worker.on('messageerror', (error) =>

@@ -11,11 +11,12 @@ interface Load {
   readonly resident?: number;
   readonly garbagePerStep?: number;
   readonly collectionMs?: number;
+  readonly trimMs?: number;
 }
 
 /** Returns a budget with a limit of 512 MiB, and the state of its simulated process. */
-function simulate({ live = 50, resident, collectionMs = 100 }: Load) {
-  const state = { now: 0, used: live, peak: 0, collections: 0 };
+function simulate({ live = 50, resident, collectionMs = 100, trimMs = 0 }: Load) {
+  const state = { now: 0, used: live, peak: 0, collections: 0, trims: 0 };
   const clock = { now: () => state.now };
   const timers = new Timers(clock, { set() {}, clear() {} });
   const budget = new MemoryBudget({ clock, timers, flusher: { add() {} } } as never, silentLog, {
@@ -26,6 +27,10 @@ function simulate({ live = 50, resident, collectionMs = 100 }: Load) {
       state.collections++;
       state.used = live;
       state.now += collectionMs;
+    },
+    trimAllocator() {
+      state.trims++;
+      state.now += trimMs;
     },
   });
   budget.setLimit();
@@ -101,4 +106,12 @@ test('garbage that no account reports is collected while resident memory is far 
 
 test('a trickle of garbage forces no collection while resident memory is near the limit', () => {
   assert.equal(trickle({ resident: 520 }).collections, 0);
+});
+
+test('the allocator is trimmed every second, but only while resident memory is far above the limit', () => {
+  assert.deepEqual([trickle({ resident: 580 }).trims, trickle({ resident: 520 }).trims], [60, 0]);
+});
+
+test('slow trims of the allocator take a fiftieth of the time', () => {
+  assert.equal(trickle({ resident: 580, trimMs: 200 }).trims, 6);
 });

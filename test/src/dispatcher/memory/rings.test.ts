@@ -23,7 +23,7 @@ const content = (seen: string[]) => seen.filter((line) => line !== 'live').map((
 /** Limits the memory of a dispatcher, in which only retained responses take any. */
 async function limited(topology: Topology, { core: { memory }, registry }: Dispatcher) {
   const used = () => memory.retained.bytes - memory.retained.rings.nativeBytes;
-  Reflect.set(memory, 'probe', { defaultLimit: LIMIT, used, resident: used, collectGarbage() {} });
+  Reflect.set(memory, 'probe', { defaultLimit: LIMIT, used, resident: used, collectGarbage() {}, trimAllocator() {} });
   memory.setLimit();
   const feeds = await topology.provide();
   const streams = () => [...registry.streamsOf(TABLE), ...registry.streamsOf(CODE)];

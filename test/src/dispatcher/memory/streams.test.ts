@@ -12,7 +12,7 @@ function start() {
   const clock = { now: () => now };
   const ports = { clock, timers: new Timers(clock, { set() {}, clear() {} }), flusher: { add() {} } };
   const used = (): number => 90 * MIB + budget.retained.bytes + budget.queues.bytes;
-  const probe = { defaultLimit: 256 * MIB, used, resident: used, collectGarbage() {} };
+  const probe = { defaultLimit: 256 * MIB, used, resident: used, collectGarbage() {}, trimAllocator() {} };
   const budget = new MemoryBudget(ports as never, silentLog, probe);
   const releases: number[] = [];
   budget.onExceeded = (bytes) => releases.push(bytes);
@@ -70,7 +70,7 @@ test('the due times of delayed messages neither refuse nor end streams', async (
   const releases: number[] = [];
   memory.onExceeded = (bytes) => releases.push(bytes);
   const used = () => memory.retained.bytes + memory.cache.bytes + 8000 * 25;
-  Reflect.set(memory, 'probe', { used, resident: used, collectGarbage() {} });
+  Reflect.set(memory, 'probe', { used, resident: used, collectGarbage() {}, trimAllocator() {} });
   memory.setLimit(1_000_000);
   memory.retained.add(850_000);
   await system.advance(2000);
