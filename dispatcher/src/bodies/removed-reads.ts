@@ -4,7 +4,7 @@ import type { Shape } from './shape.js';
 
 /**
  * Where the attributes of a service's messages come from.
- * - `fields`: they can only be copies of declared fields, as for a source.
+ * - `fields`: they can only be copies of declared fields, as for a source or `trunkline provide`.
  * - `own`: the sender sets them, as for a push.
  * - `either`: a provider sets them, or is `trunkline provide`, which copies them.
  */
@@ -36,6 +36,17 @@ export function removedRead(reads: readonly FieldRead[], shape: Shape | undefine
     // A line that becomes a string loses all its attributes.
     return isCopied && (shape!.isText || !passes(shape!, path, opensIfAbsent));
   };
-  const [root, ...steps] = (shape && reads.find(isRemoved)?.path) ?? [];
-  return root && `reads ${String(root)}${steps.map((step) => (step === ANY_MEMBER ? '[…]' : `.${step}`)).join('')}`;
+  const read = shape && reads.find(isRemoved);
+  return read && `reads ${textOf(read.path)}`;
 }
+
+/** Explains why a filter hides nothing of a service whose source sets no attributes, if it can match without them. */
+export function unsetRead(reads: readonly FieldRead[], service: string): string | undefined {
+  const read = reads.find(({ path, opensIfAbsent }) => path[0] === 'attrs' && opensIfAbsent);
+  if (read === undefined) return undefined;
+  const [attribute, field] = [textOf(read.path), textOf(read.path.with(0, 'body'))];
+  return `can match because ${attribute} is absent, and the source of ${service} sets no attributes; read ${field} instead`;
+}
+
+const textOf = ([root, ...steps]: FieldPath): string =>
+  String(root) + steps.map((step) => (step === ANY_MEMBER ? '[…]' : `.${step}`)).join('');

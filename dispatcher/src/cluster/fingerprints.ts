@@ -28,8 +28,9 @@ export function fingerprintsOf(
   const ofService = withoutDefaults(serviceOptions);
   const ofLimits = withoutDefaults(serviceOptions.limits.traits.fields!);
   const ofQueue = withoutDefaults(queueOptions);
-  const hashedServices = services.map(({ kind: _, isFeed: __, sourceTimeout: ___, ...service }) =>
-    ofService({ ...service, limits: ofLimits(service.limits) }),
+  const hashedServices = services.map(
+    ({ kind: _, isFeed: __, sourceTimeout: ___, lacksAttributes: ____, ...service }) =>
+      ofService({ ...service, limits: ofLimits(service.limits) }),
   );
   const hashedQueues = queues.map((queue) => ({ ...queue, options: ofQueue(queue.options) }));
   const hash = (text: string) => hashOf(text).toString(16);

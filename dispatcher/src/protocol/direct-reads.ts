@@ -96,7 +96,7 @@ export class DirectReads {
     // A reload or a change of the cluster may not have reached the stream yet.
     if (this.core.bulkTasks.behind || service.subscribers >= limits.maxSubscribers) return false;
     if (params.length > limits.maxParams) return false;
-    if (filterRefusal(service, code, principal.role.filterFor('subscribe', code, params))) return false;
+    if (filterRefusal(service, { code, params }, principal.role.filterFor('subscribe', code, params))) return false;
     const handler = returnHandlers[0];
     return (handler === BROADCAST || handler === 'latest') && principal.role.allowsStream(code, params);
   }

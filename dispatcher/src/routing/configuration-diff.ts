@@ -45,7 +45,7 @@ export function diffTables(
 }
 
 /** The fields of a definition whose change shows in other options. */
-const DERIVED = ['kind', 'inherits', 'sourceTimeout'];
+const DERIVED = ['kind', 'inherits', 'sourceTimeout', 'lacksAttributes'];
 
 /** Returns the names of the options whose values differ between two service definitions. */
 export function changedFields(a: ServiceDefinition, b: ServiceDefinition): string[] {

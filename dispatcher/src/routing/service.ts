@@ -39,6 +39,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly inherits?: readonly InheritedOption[];
   /** Set if a feed or a running command has `keep` only by default, so that its responses may be events. */
   readonly isFeed?: true;
+  /** @internal Whether the service has a source that sets no attributes. */
+  readonly lacksAttributes?: true;
   /** @internal Whether a source with `once` sends a response for each item, of which a call would get only the last. */
   readonly answersWithItems?: true;
   /** The `timeout` of the service's source, if that answers with `once`. */

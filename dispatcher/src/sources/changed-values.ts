@@ -1,4 +1,3 @@
-import { writeJson } from '@trunkline/proto/internal';
 import { sameValue } from '../options/json.js';
 import type { SourceServiceDefinition, SourcesDefinition } from './definitions.js';
 import type { EndpointDefinition } from './kinds/endpoint.js';
@@ -42,32 +41,30 @@ const HTTP_LIMITS = {
 };
 
 /** The options of `oauth` that do not choose the account. */
-const LOGIN_LIMITS = { refreshTokenLifetime: 0, token: 0, expiresIn: 0, send: 0, refusalWait: 0, success: 0 };
+const LOGIN_LIMITS = {
+  refreshTokenLifetime: 0,
+  token: 0,
+  sessionCookie: 0,
+  expiresIn: 0,
+  send: 0,
+  refusalWait: 0,
+  success: 0,
+};
 
 /** Whether the values that streams have may differ from those that the new definitions would select. */
 export function changesValues(previous: Setup, next: Setup): boolean {
+  // A feed of changes cannot send its values again, so they outlast a rotation and new rules for other messages.
+  const isChanges = next.service.loadWait === 0 && !('once' in next.service);
   const shapeOf = ({ service, source }: Setup) => {
     const given = source as Partial<EndpointDefinition> & { open?: unknown; account?: string };
-    const { url, headers = {}, query, oauth, options, tls, module, open, account } = given;
-    // A feed of changes cannot send its values again, so they outlast a rotation.
-    if (account !== undefined && service.loadWait === 0 && !('once' in service))
-      return writeJson([{ ...service, ...TIMING, env: 0 }, url, module, account]);
+    const { url, headers, query, oauth, options, tls, module, open, account } = given;
+    const own = { ...service, ...TIMING, ...(isChanges && { errors: 0, keepalives: 0, unsubscribe: 0 }) };
+    if (isChanges && account !== undefined) return [{ ...own, env: 0 }, url, module, account];
     // Any of these may name an account.
     const login = oauth && { ...oauth, ...LOGIN_LIMITS };
-    const sent = [
-      url,
-      Object.entries(headers).sort(),
-      query?.toSorted(),
-      login,
-      options,
-      tls?.cert,
-      module,
-      open,
-      account,
-    ];
-    return writeJson([{ ...service, ...TIMING }, sent]);
+    return [own, url, module, account, headers, query?.toSorted(), login, options, tls?.cert, open];
   };
-  return shapeOf(previous) !== shapeOf(next);
+  return !sameValue(shapeOf(previous), shapeOf(next));
 }
 
 /** Whether a running source can take a definition over without repeating its requests. A WebSocket always reconnects. */

@@ -1,8 +1,10 @@
-// An edge learns the body of a relayed service only at run time, so `check` cannot test its roles' filters against it.
+// The tests of a role's filter that `check` cannot make. An edge learns the body of a relayed service only at run time,
+// and any dispatcher learns only from a provider's responses that their attributes are copies of fields.
 import { TrunklineError } from '@trunkline/proto';
 import { RecentMap } from '../access/recent-map.js';
-import { removedRead } from '../bodies/removed-reads.js';
+import { removedRead, unsetRead } from '../bodies/removed-reads.js';
 import { type FieldRead, fieldReadsOf } from '../filters/field-reads.js';
+import type { Upstream } from '../providers/upstream.js';
 import { revoke } from './delivery/announcements.js';
 import { groupOf } from './delivery/lane.js';
 import { reportedBoundary } from './inheritance.js';
@@ -13,25 +15,49 @@ import type { Stream } from './stream.js';
 /** Holds about 4,000 short filters. */
 const knownReads = new RecentMap<readonly FieldRead[]>(256 * 1024, 64);
 
-/** Returns an error if the filter of a role depends on a field that the upstream dispatcher removes. */
-export function filterRefusal(service: Service, code: number, roleFilter: string): TrunklineError | undefined {
-  const boundary = roleFilter === '' ? undefined : reportedBoundary(service.factsOf(code));
-  if (boundary === undefined) return undefined;
-  let reads = knownReads.get(roleFilter);
-  if (reads === undefined) {
-    reads = fieldReadsOf(roleFilter);
-    knownReads.set(roleFilter, reads);
-  }
-  const removed = removedRead(reads, boundary.shape, 'either');
-  if (removed === undefined) return undefined;
-  const problem = `the filter of a role ${removed}, which the body of service ${code} does not declare`;
-  warnOnce(service, { code }, `${problem}, so the role is refused: declare the field at the central dispatcher`, {
-    handler: undefined,
-  });
-  return new TrunklineError('FORBIDDEN', `the role's filter reads a field that service ${code} does not declare`);
+/** The upstream subscriptions that have sent attributes which are copies of fields, as `trunkline provide` does. */
+const copying = new WeakSet<Upstream>();
+
+function readsOf(roleFilter: string): readonly FieldRead[] {
+  const reads = knownReads.get(roleFilter) ?? fieldReadsOf(roleFilter);
+  knownReads.set(roleFilter, reads);
+  return reads;
 }
 
-/** Ends the subscriptions that `filterRefusal` would refuse, after another body has been reported. */
+/** Returns an error if the filter of a role depends on a field or attribute that the responses of a stream cannot have. */
+export function filterRefusal(
+  service: Service,
+  { code, params }: Pick<Stream, 'code' | 'params'>,
+  roleFilter: string,
+): TrunklineError | undefined {
+  if (roleFilter === '') return undefined;
+  const refuse = (problem: string, message: string) => {
+    warnOnce(service, { code }, `a role is refused, because its filter ${problem}`, { handler: undefined });
+    return new TrunklineError('FORBIDDEN', `the role's filter reads ${message}`);
+  };
+  const facts = service.factsOf(code);
+  const unset = facts?.lacksAttributes && unsetRead(readsOf(roleFilter), `service ${code}`);
+  if (unset) return refuse(unset, `an attribute that service ${code} does not set`);
+  const boundary = service.boundary ?? reportedBoundary(facts);
+  if (boundary === undefined) return undefined;
+  const isCopied = service.owner.find(code, params)?.upstreams.some((upstream) => copying.has(upstream));
+  if (!isCopied && service.boundary !== undefined) return undefined;
+  const removed = removedRead(readsOf(roleFilter), boundary.shape, isCopied ? 'fields' : 'either');
+  if (removed === undefined) return undefined;
+  return refuse(
+    `${removed}, which the body of service ${code} does not declare; declare the field in the contract`,
+    `a field that service ${code} does not declare`,
+  );
+}
+
+/** Notes a response with the flag DERIVED. A filter on another attribute than a declared field would hide all of them. */
+export function attributesCopied(stream: Stream, upstream: Upstream): void {
+  if (copying.has(upstream)) return;
+  copying.add(upstream);
+  reviewRoleFilters(stream);
+}
+
+/** Ends the subscriptions that `filterRefusal` would refuse, after another body or origin of attributes has been reported. */
 export function reviewRoleFilters(stream: Stream): void {
   const { service, code } = stream;
   for (const { options, isGroup, members } of [...stream.allLanes()]) {
@@ -42,7 +68,7 @@ export function reviewRoleFilters(stream: Stream): void {
         member.params,
         groupOf(options, isGroup),
       );
-      const refusal = filterRefusal(service, code, roleFilter);
+      const refusal = filterRefusal(service, stream, roleFilter);
       if (refusal !== undefined) revoke(member, { code: refusal.code, message: refusal.message });
     }
   }

@@ -10,6 +10,7 @@ import type { ChangedSources } from '../sources/changed-values.js';
 import { reservedCodes } from '../sources/definitions.js';
 import { changesUsers, fateOf, judgeParams } from './fate.js';
 import type { Registry } from './registry.js';
+import { sendsOnlyChanges } from './status/state-wait.js';
 import type { Stream } from './stream.js';
 
 const OTHER_SERVICE = 'if this is a different service, remove the entry, reload, and then add the new one';
@@ -24,6 +25,11 @@ const OUTCOMES = {
     'warning',
     (count) =>
       `the source is removed, so ${counted(count, 'stream is', 'streams are')} stale until another provider offers the code`,
+  ],
+  emptied: [
+    'warning',
+    (count) =>
+      `the rows of ${counted(count, 'table')} are deleted, because a changed source cannot select them again from a feed of changes`,
   ],
   unpushed: [
     'warning',
@@ -189,5 +195,7 @@ function outcomeOf(
   if (hasPlainProvider && next.providers === 'dynamic' && sources.reserved.has(code)) return 'moved';
   if (!hasPlainProvider && sources.removed.has(code)) return 'sourceless';
   if (sources.outdated.has(code) && judgeParams(stream, next) !== 'same') return 'params';
+  if (sources.outdated.has(code) && stream.isTable && stream.history!.hasValues && sendsOnlyChanges(stream))
+    return 'emptied';
   return fate.mustFetch || sources.restarted.has(code) ? 'restarted' : undefined;
 }

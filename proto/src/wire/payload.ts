@@ -95,6 +95,8 @@ export interface ServiceFacts {
   deadlineMs?: number;
   params?: string;
   body?: string;
+  /** Whether the service has a source that sets no attributes. */
+  lacksAttributes?: boolean;
 }
 /** @internal */
 export interface Routes {

@@ -113,8 +113,9 @@ test('a cookie that changes all the time displaces no other secret', (t) => {
 const DELETION = { 'set-cookie': 'sid=; Max-Age=0' };
 
 /** A site that shows its public data to a request without a valid session, and answers an expired one with `status`. */
-function siteOf(status: number, service: object, extra = '') {
-  const api = new SimulatedApi({ budget: '100/1s', oauth: { url: TOKEN_URL, token: 'set-cookie' } }, service);
+function siteOf(status: number, service: object, extra = '', sessionCookie?: string) {
+  const oauth = { url: TOKEN_URL, token: 'set-cookie', sessionCookie };
+  const api = new SimulatedApi({ budget: '100/1s', oauth }, service);
   const site = { api, logins: 0, valid: '', anonymous: 0 };
   api.answer = ({ path, headers: { cookie = '' } }) => {
     if (path === '/token') {
@@ -139,11 +140,52 @@ for (const status of [200, 302, 403, 404]) {
   });
 }
 
-test('a cookie that the first page deletes after every login does not end the session', async () => {
-  const site = siteOf(403, { every: '10s' }, '\nflash=welcome');
-  const { events } = site.api.subscribe(1);
-  await site.api.run(35);
-  assert.deepEqual([events, site.logins], [['"private"'], 1]);
+test('a cookie that every first page deletes makes the stream stale, unless "sessionCookie" names another', async () => {
+  const [plain, declared] = [undefined, 'sid'].map((name) => siteOf(403, { every: '10s' }, '\nflash=welcome', name));
+  const [refused, served] = [plain!, declared!].map(({ api }) => api.subscribe(1).events);
+  for (const { api } of [plain!, declared!]) await api.run(35);
+  assert.match(refused!.at(-1)!, /^stale: .*"oauth.sessionCookie"/);
+  assert.deepEqual([served, declared!.logins], [['"private"'], 1]);
+});
+
+for (const sessionCookie of [undefined, 'sid']) {
+  test(`a first response that deletes the session is no data, with "sessionCookie" ${sessionCookie}`, async () => {
+    const site = siteOf(200, { every: '10s' }, '\ncsrf=1', sessionCookie);
+    const { answer } = site.api;
+    site.api.answer = (request) => {
+      if (site.logins === 1) site.valid = 'none';
+      return answer(request);
+    };
+    const { events } = site.api.subscribe(1);
+    await site.api.run(35);
+    assert.deepEqual([events, site.logins, site.anonymous], [['"private"'], 2, 0]);
+  });
+
+  test(`a posted call that consumes a one-time cookie has its answer, with "sessionCookie" ${sessionCookie}`, async () => {
+    const oauth = { url: TOKEN_URL, token: 'set-cookie', sessionCookie };
+    const api = new SimulatedApi({ budget: '100/1s', oauth }, { every: '10s' }, { post: {}, once: true });
+    api.answer = ({ path, body }) => {
+      if (path === '/token') return { headers: { 'set-cookie': 'sid=1\ncsrf=1\nmessages=welcome' } };
+      return body === undefined ? { body: '1' } : { body: '"saved"', headers: { 'set-cookie': 'messages=' } };
+    };
+    const polled = api.subscribe(1);
+    for (const id of [2, 3, 4]) {
+      await api.run(5);
+      const { events } = api.subscribe(id, 1);
+      await api.run(5);
+      assert.deepEqual([events, api.timesOf(id).length], [['"saved"', 'end: completed'], 1]);
+    }
+    assert.deepEqual(polled.events, ['1']);
+  });
+}
+
+test('a login that lacks the declared cookie is refused, and the option needs cookies', async () => {
+  const { api } = siteOf(200, { every: '10s' }, '', 'sessionid');
+  const { events } = api.subscribe(1);
+  await api.run(5);
+  assert.match(events.join(), /answered 200 without "sessionid"/);
+  const oauth = { url: TOKEN_URL, sessionCookie: 'sid' };
+  assert.throws(() => new SimulatedApi({ budget: '1/1s', oauth }, { every: '1s' }), /requires "token": "set-cookie"/);
 });
 
 test('no request is sent without a session while logins are paused', async () => {
@@ -152,7 +194,7 @@ test('no request is sent without a session while logins are paused', async () =>
     path === '/token' ? { headers: { 'set-cookie': 'sid=1' } } : { body: '"public"', headers: DELETION };
   const { events } = api.subscribe(1);
   await api.run(200);
-  assert.match(events.at(-1)!, /deleted a cookie of the session; logins are paused/);
+  assert.match(events.at(-1)!, /deleted a cookie of the session.*; logins are paused/);
   assert.ok(events.every((event) => event.startsWith('stale: ')));
   assert.deepEqual(
     api.requests.map(({ path }) => path),

@@ -74,11 +74,11 @@ export class FeedSystem {
     await this.advance(10);
   }
 
-  /** Breaks the feed's connections, and waits until the runner has replaced them and its wait for values is over. */
-  async reconnect(): Promise<void> {
+  /** Breaks the feed's connections. By default, it waits until the runner has replaced them and its wait for values is over. */
+  async reconnect(wait = 30_000): Promise<void> {
     for (const link of [...this.links]) link.cut();
     this.links.clear();
-    await this.advance(30_000);
+    await this.advance(wait);
   }
 
   /** Reloads the runner with other options of the service, and of the entries of `sources`. */

@@ -57,9 +57,15 @@ export class MemoryRelays {
   }
 
   /** Opens a connection for a client or provider of the SDKs. */
-  dial(address: string): Connection {
+  dial(address: string, more: { token?: string } = {}): Connection {
     const { runtime, network } = this;
-    return new Connection({ context: runtime.context(), transport: network, addresses: [address], log: silentLog });
+    return new Connection({
+      context: runtime.context(),
+      transport: network,
+      addresses: [address],
+      log: silentLog,
+      ...more,
+    });
   }
 
   async provider(address: string, ...codes: number[]): Promise<RawPeer> {

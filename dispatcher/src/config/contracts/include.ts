@@ -136,7 +136,13 @@ export class Contracts {
     const supplier = own.source !== undefined ? 'source' : isRelayed ? 'relay' : 'provider';
     checkEnforcedParams(service, supplier, place);
     const inherited = mayActOnce(own.source, this.root.sources) ? { ...defaults, retry: undefined } : defaults;
-    const defined = { name, ...entryOf(service, supplier, inherited), ...(central && { providers: central.list }) };
+    const defined = {
+      name,
+      ...entryOf(service, supplier, inherited),
+      ...(central && { providers: central.list }),
+      // A program that answers a call may have an effect.
+      ...(kind === 'call' && 'command' in asDictionary(own.source) && { retry: false }),
+    };
     const index = this.put(defined, kind, place, (key) => (key === 'providers' ? central!.place : within(place, key)));
     if (kind === 'queue') this.limitAttempts(index);
     else if (supplier !== 'relay') this.addBody(name, service, supplier, index);

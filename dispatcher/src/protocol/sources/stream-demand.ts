@@ -4,6 +4,8 @@ import type { Core } from '../../core/core.js';
 import { hashOf } from '../../core/hash.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Upstream } from '../../providers/upstream.js';
+import { hasOnlyCalls } from '../../streams/answers/call-rules.js';
+import { waitingOf } from '../../streams/answers/waiting.js';
 import { StreamMember } from '../../streams/delivery/member.js';
 import type { DemandListener, Service } from '../../streams/services.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
@@ -90,7 +92,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
     if (!(isNode || standbyCodes !== undefined) || session === undefined) return;
     const stream = streamOf(upstream);
     const demand = this.demandOf(stream);
-    const text = `${demand.begun} ${demand.repeated} ${demand.resumed} ${demand.users}`;
+    const text = `${demand.begun} ${demand.repeated} ${demand.resumed} ${demand.called} ${demand.users}`;
     if (this.sent.get(upstream) === text) return;
     this.sent.set(upstream, text);
     // A node knows a subscription by its request ID, which is the generation.
@@ -122,6 +124,7 @@ export class StreamDemand implements DemandListener, TimerOwner {
       }
     }
     for (const [user, { id }] of peers) users.set(hashOf(user?.key ?? ''), id >>> 0);
-    return { users: [...users].slice(0, MAX_USERS).flat(), begun, repeated, resumed };
+    const called = hasOnlyCalls(stream) && waitingOf(stream) === 'caller';
+    return { users: [...users].slice(0, MAX_USERS).flat(), begun, repeated, resumed, called };
   }
 }

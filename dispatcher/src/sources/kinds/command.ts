@@ -1,4 +1,5 @@
 import { list } from '../../options/containers.js';
+import type { Dictionary } from '../../options/json.js';
 import { duration, integer, string } from '../../options/values.js';
 import type { ServiceOf, SourceKind } from './kind.js';
 import { checkSnapshots, keepalives, snapshotOptions, stateOptions, when } from './selection.js';
@@ -54,7 +55,7 @@ export const command = {
 } satisfies SourceKind;
 
 /** Whether the lines of a command without `every` are JSON messages from which items are selected. */
-export const selectsItems = ({ when, each, where, key, body }: CommandServiceDefinition): boolean =>
+export const selectsItems = ({ when, each, where, key, body }: Dictionary): boolean =>
   (when ?? each ?? where ?? key ?? body) !== undefined;
 
 export type CommandServiceDefinition = ServiceOf<typeof command>;

@@ -46,6 +46,9 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
   token: place(
     'The location or header with the token of a [login](source-reference.md#logins). `"set-cookie"` takes all cookies.',
   ).having({ defaultText: '`"/access_token"`' }),
+  sessionCookie: nonEmpty('a cookie name', 'The cookie that holds the session, with `"token": "set-cookie"`.').having({
+    defaultText: 'all cookies of the login',
+  }),
   expiresIn: place(
     'The location or header with the lifetime of the token in seconds, or a duration such as `"30m"`.',
   ).having({
@@ -66,7 +69,9 @@ export const oauth = section('Obtains and renews an OAuth 2.0 access token, or t
 })
   .having({ secret: 'value' })
   .checking((given, at, report) => {
-    const { form, jwt, refreshTokenLifetime, send, headers } = asDictionary(given);
+    const { form, jwt, refreshTokenLifetime, send, headers, token, sessionCookie } = asDictionary(given);
+    if (sessionCookie !== undefined && !/^set-cookie$/i.test(String(token)))
+      report([...at, 'sessionCookie'], 'requires "token": "set-cookie"');
     for (const [name, value] of Object.entries(asDictionary(form))) {
       if (typeof value === 'string') continue;
       if (name === 'refresh_token') report([...at, 'form', name], 'must be a string');

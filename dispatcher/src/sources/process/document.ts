@@ -1,12 +1,10 @@
-import { JsonReader, readJson } from '@trunkline/proto/internal';
+import { JsonReader, readJson, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Finds a number that a double may not reproduce: one with many digits, a trailing zero or an exponent. */
 const INEXACT = /[:,[]\s*-?(?:[\d.]{16}|\d+\.\d*0(?!\d)|[\d.]+[eE]|0\.0{6})/;
-
-const NEEDS_DIGITS = new Error('a number needs its own digits');
 
 /** A number as it was written. */
 export class Digits {
@@ -16,9 +14,8 @@ export class Digits {
     return this.text;
   }
 
-  /** Makes `JSON.stringify` give up, as it does for a bigint. */
-  toJSON(): never {
-    throw NEEDS_DIGITS;
+  toJSON(): unknown {
+    return JSON.rawJSON(this.text);
   }
 }
 
@@ -69,25 +66,15 @@ export function textOf(bytes: Uint8Array): string | undefined {
 /** Encodes a part of a document, or a value from a module. Returns undefined if it is nested too deeply. */
 export function encodePart(value: unknown, isSorted = false): string | undefined {
   try {
-    return isSorted ? encode(value, true) : encodeFast(value);
+    return isSorted ? encodeSorted(value) : writeJson(value);
   } catch {
     return undefined;
   }
 }
 
-function encodeFast(value: unknown): string | undefined {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return encode(value, false);
-  }
-}
-
-function encode(value: unknown, isSorted: boolean): string | undefined {
-  if (value instanceof Digits || typeof value === 'bigint') return String(value);
-  if (Array.isArray(value)) return `[${value.map((item) => encode(item, isSorted) ?? 'null').join()}]`;
-  if (!isObject(value) || typeof value.toJSON === 'function') return JSON.stringify(value);
-  const names = Object.keys(value).filter((name) => value[name] !== undefined);
-  if (isSorted) names.sort();
-  return `{${names.map((name) => `${JSON.stringify(name)}:${encode(value[name], isSorted)}`).join()}}`;
+function encodeSorted(value: unknown): string | undefined {
+  if (Array.isArray(value)) return `[${value.map(encodeSorted).join()}]`;
+  if (!isObject(value) || value instanceof Digits) return writeJson(value);
+  const names = Object.keys(value).sort();
+  return `{${names.map((name) => `${JSON.stringify(name)}:${encodeSorted(value[name])}`).join()}}`;
 }

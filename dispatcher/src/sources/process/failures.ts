@@ -51,7 +51,7 @@ function isSafeToRepeat({ action, status = 0, isByRule, isUnreachable }: Verdict
 }
 
 /** The options of a service that decide whether one request or connection serves several users. */
-export interface Sharing {
+interface Sharing {
   readonly kind: string;
   readonly perUser?: true;
   readonly batch?: unknown;

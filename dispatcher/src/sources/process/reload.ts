@@ -47,7 +47,7 @@ export function rejoin(source: SharedSource, service: SourceServiceDefinition, o
     return undefined;
   }
   outlet.wasMoved = true;
-  outlet.sharing = service;
+  outlet.service = service;
   try {
     return source.join(service, outlet);
   } catch (error) {

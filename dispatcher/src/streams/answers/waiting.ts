@@ -50,8 +50,10 @@ export function waitingOf(stream: Stream): Waiting {
 
 /** Handles the report of a relay or node. */
 export function noteWaiting(member: StreamMember, waiting: Waiting): void {
+  const { stream } = member.lane;
   reported.set(member, waiting);
-  reviewWaiting(member.lane.stream, 'call');
+  stream.service.demand?.changed(stream);
+  reviewWaiting(stream, 'call');
 }
 
 /** A call or a subscriber has joined, or a request has left. */

@@ -26,6 +26,7 @@ import { until } from '../../support/wait.js';
 
 const Id = z.object({ id: z.int() });
 const Named = Id.extend({ name: z.string() });
+const STAFF = 'the-token-of-the-staff';
 const ADA = { id: 1, name: 'Ada', token: 'secret' };
 
 const shopWith = (body: Schema<{ id: number }>) =>
@@ -247,6 +248,55 @@ test('an edge without the contract refuses a role whose filter reads a removed f
     assert.deepEqual(seen, ['{"id":2}', 'FORBIDDEN', 'FORBIDDEN']);
   }
 });
+
+test('an edge refuses a role whose filter can match without attributes, if the source sets none', async () => {
+  const system = new MemoryRelays();
+  const serviceOf = (more: object) => [{ code: 1, providers: 'dynamic', source: { command: ['notes'], ...more } }];
+  const access = { anonymous: 'visitor', roles: { visitor: { subscribe: [1], filter: '!has(attrs.internal)' } } };
+  await system.start(CENTRE, serviceOf({}));
+  await system.start(EDGE, [{ code: 1, providers: [relayTo(CENTRE)] }], { access });
+  const ends: string[] = [];
+  const subscribe = async () => {
+    const subscription = new Client(system.dial(EDGE)).subscribe(1, {}, () => {});
+    subscription.on('end', ({ code }) => void ends.push(code));
+    subscription.on('error', () => {});
+    await system.advance(3000);
+  };
+  await subscribe();
+  assert.deepEqual(ends, []);
+  await system.reload(CENTRE, serviceOf({ body: '' }));
+  await subscribe();
+  assert.deepEqual(ends, ['FORBIDDEN', 'FORBIDDEN']);
+});
+
+for (const address of [CENTRE, EDGE]) {
+  test(`a role at ${address} is refused if its filter reads an attribute that is copied and removed`, async (t) => {
+    for (const [name, derived, expected] of [
+      ['name', true, ['FORBIDDEN', 'FORBIDDEN']],
+      ['name', false, ['{"id":1}', '{"id":1}']],
+      ['id', true, ['{"id":1}', '{"id":1}']],
+    ] as const) {
+      const roles = { visitor: { subscribe: [12], filter: `has(attrs.${name})` } };
+      const guarded = { access: { anonymous: 'visitor', roles }, tokens: [STAFF] };
+      const system = new MemoryRelays();
+      await system.start(CENTRE, [], { contracts: fileOf(t, Id, false), ...guarded });
+      await system.start(EDGE, [{ code: 12, providers: [{ ...relayTo(CENTRE), token: STAFF }] }], guarded);
+      const provider = new Provider();
+      provider.attach(system.dial(CENTRE, { token: STAFF }));
+      provider.provide(12, (stream) => void stream.respond(ADA, { attrs: ADA, derived }));
+      const seen: string[] = [];
+      // The first visitor opens the stream, and the second finds it open.
+      for (const _ of expected) {
+        const subscription = new Client(system.dial(address)).subscribe(12, {}, (each) => void seen.push(each.text()));
+        subscription.on('end', ({ code }) => void seen.push(code));
+        subscription.on('error', () => {});
+        new Client(system.dial(address, { token: STAFF })).subscribe(12, {}, () => {});
+        await system.advance(3000);
+      }
+      assert.deepEqual(seen, expected);
+    }
+  });
+}
 
 test('a reload removes the derived attributes of retained responses, but not those that a sender has set', async (t) => {
   const { provider, client, advance, reload } = await relayed(t, Named);

@@ -264,6 +264,37 @@ test('check refuses a role filter that depends on an attribute which is removed 
   assert.equal(errors('events', '!has(attrs.id)', source), '');
 });
 
+test('check refuses a role filter that can match without attributes, if the source sets none', () => {
+  const sources = { api: { http: 'http://127.0.0.1', budget: '1/1s' }, feed: { websocket: 'ws://127.0.0.1' } };
+  const contract = { services: { notes: { code: 1, kind: 'events', body: exported(zRow) } } };
+  const errors = (filter: string, options: object, role: object = { subscribe: [1] }) => {
+    const access = { roles: { user: { ...role, filter } } };
+    const queue = { code: 2, name: 'log', kind: 'queue', storage: 'memory' };
+    return [
+      errorsOf({ sources, services: [{ name: 'notes', ...options }, queue], access }, contract).join(),
+      errorsOf({ sources, services: [{ code: 1, name: 'notes', ...options }, queue], access }, { texts: {} }).join(),
+    ];
+  };
+  for (const source of [
+    { name: 'api', path: '/', every: '1m' },
+    { name: 'api', path: '/', stream: 'sse' },
+    { name: 'feed' },
+    { command: ['notes'], body: '' },
+    { command: ['notes'], every: '1m' },
+  ]) {
+    const record = { queue: 2, params: [{}] };
+    for (const error of [
+      ...errors('!has(attrs.id)', { source }),
+      ...errors('!has(attrs.id)', { source, providers: 'dynamic' }),
+      ...errors('!has(attrs.id)', { source, record }, { consume: [2] }),
+    ])
+      assert.match(error, /attrs\.id is absent, and the source of "notes" sets no attributes; read body\.id instead/);
+    assert.deepEqual(errors('!has(body.id)', { source }), ['', '']);
+    assert.deepEqual(errors('!has(attrs.originRemoved)', { source, record }, { consume: [2] }), ['', '']);
+  }
+  assert.deepEqual(errors('!has(attrs.id)', { source: { command: ['notes'] } }), ['', '']);
+});
+
 test('check refuses a source for a body without a JSON Schema', () => {
   const services = [{ name: 'price', source: { command: ['price'], every: '1m' } }];
   assert.match(

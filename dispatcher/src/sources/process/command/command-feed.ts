@@ -110,6 +110,7 @@ export class CommandFeed implements FeedReader {
     if (signal.aborted) run.stop();
     else signal.addEventListener('abort', run.stop);
     const exited = await this.readLines(run, isFirst);
+    if (signal.aborted && this.outlet.isUnrepeatable) this.outlet.fail(signal.reason.message);
     signal.throwIfAborted();
     return this.exited(exited);
   }
@@ -143,7 +144,7 @@ export class CommandFeed implements FeedReader {
       return end;
     } catch (error) {
       if (!isTooLarge(error)) throw error;
-      if (!outlet.hasWorked || service.retry === false)
+      if (!outlet.hasWorked || outlet.isUnrepeatable)
         outlet.subscription.end({ code: 'MESSAGE_TOO_LARGE', message: error.message });
       throw new SourceError(error.message);
     } finally {
@@ -198,7 +199,7 @@ export class CommandFeed implements FeedReader {
     if (end.exit === 0 && this.feed.isConnected) selection?.topics.finish();
     // A table that has not received a snapshot must not be completed with its former rows.
     const isUnfinished = selection !== undefined && outlet.isStale;
-    if ((end.exit === 0 && !isUnfinished) || !isLasting || service.retry === false) {
+    if ((end.exit === 0 && !isUnfinished) || !isLasting || outlet.isUnrepeatable) {
       this.feed.suspendSilence();
       await outlet.complete(end);
       this.close();

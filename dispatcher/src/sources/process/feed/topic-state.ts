@@ -323,6 +323,11 @@ export class TopicState {
 
   private awaitKeys(): void {
     if (this.initialKeys !== undefined || this.snapshotWait?.proceed()) return;
+    // A feed of changes has no initial keys.
+    if (this.service.loadWait === 0 && !this.isTable && this.held.size === 0) {
+      this.finish();
+      return;
+    }
     const isBlocked = () => [...this.outlets].some((outlet) => outlet.isBlocked);
     const { snapshotTimeout } = this.service.messages ?? {};
     this.initialKeys = new InitialKeys(this.parts.context, isBlocked, () => this.finish(), snapshotTimeout);

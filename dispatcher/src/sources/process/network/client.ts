@@ -8,7 +8,7 @@ import type { Budget } from '../budget.js';
 import { BudgetQueue } from '../budget-queue.js';
 import { type Document, parseDocument, textOf } from '../document.js';
 import { ErrorRules, type Verdict } from '../error-rules.js';
-import { isUnrepeatable, type Repeatable } from '../failures.js';
+import { effectAfter, isUnrepeatable, type Repeatable } from '../failures.js';
 import { Hooks } from '../hooks.js';
 import { type Permit, UNLIMITED } from '../permit.js';
 import {
@@ -255,7 +255,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
    * After redirects, pass the first request: a login page rejects the token that has led there, and not a newer one.
    */
   judge(
-    { headers }: SourceRequest,
+    request: SourceRequest,
     { status, header }: ResponseHead,
     document?: Document,
     reading: Reading = 'readable',
@@ -269,9 +269,11 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       const fields = { source: this.statistics.name, pauseMs: Math.ceil(this.budget.pause) };
       this.context.log.info(fields, 'source pauses, as a successful response has asked');
     }
-    const token = this.tokens.get(headers);
+    const token = this.tokens.get(request.headers);
+    // An answer that cannot be requested again is kept, unless the session is certain to have ended.
+    const isOnlyAnswer = isUnrepeatable(service) && effectAfter('none', request) !== 'none' && status < 300;
     let hasNewToken: boolean;
-    if (this.oauth?.hasEnded(token)) {
+    if (this.oauth?.hasEnded(token, isOnlyAnswer ? 'every' : 'some')) {
       // Only a rejection shows that the request has had no effect.
       const isRejection = status === 401 || status === 403 || verdict.rejectsToken === true;
       hasNewToken = this.oauth.rejected(token!, 'response') && (isRejection || !isUnrepeatable(service));

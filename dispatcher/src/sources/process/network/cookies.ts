@@ -39,31 +39,26 @@ function changesIn({ cookies = [], header }: Omit<ResponseHead, 'status'>, url: 
 
 /** The cookies of one session. Every request carries all of them, whatever their domain and path. */
 export class CookieJar {
-  /** The lifetimes of the login's cookies, in ms. They decide when the session ends, so these cookies never expire. */
+  /** The lifetimes of the required cookies, in ms. They decide when the session ends, so no cookie of the login expires. */
   readonly lifetimes: readonly number[];
   private readonly cookies = new Map<string, Cookie & { readonly expiresAt: number }>();
-  /** The names of the login's cookies, any of which may be the session's. */
-  private required: readonly string[];
-  private isFresh = true;
+  /** The names of the login's cookies that may be the session's. */
+  private readonly required: readonly string[];
 
-  constructor(login: Omit<ResponseHead, 'status'>, url: string) {
+  constructor(login: Omit<ResponseHead, 'status'>, url: string, sessionCookie?: string) {
     this.store(changesIn(login, url), Number.POSITIVE_INFINITY);
-    this.lifetimes = [...this.cookies.values()].map(({ lifetime }) => lifetime);
-    this.required = [...this.cookies.keys()];
+    this.required = [...this.cookies.keys()].filter((name) => name === (sessionCookie ?? name));
+    this.lifetimes = this.required.map((name) => this.cookies.get(name)!.lifetime);
   }
 
   /** Applies the cookies of a later response. */
   update(response: ResponseHead, url: string, now: number): void {
     this.store(changesIn(response, url), now);
-    // A cookie for a one-time message is deleted by the first page after every login, so another login would not help.
-    const remaining = this.required.filter((name) => this.cookies.has(name));
-    if (this.isFresh && response.status < 400 && remaining.length > 0) this.required = remaining;
-    this.isFresh = false;
   }
 
-  /** Whether a cookie of the login has been deleted, or its replacement has expired. */
-  hasEnded(now: number): boolean {
-    return this.required.some((name) => (this.cookies.get(name)?.expiresAt ?? now) <= now);
+  /** Whether some or all cookies that may be the session's have been deleted, or their replacements have expired. */
+  lacks(how: 'some' | 'every', now: number): boolean {
+    return this.required[how]((name) => (this.cookies.get(name)?.expiresAt ?? now) <= now);
   }
 
   /** Returns the value of the Cookie header. */

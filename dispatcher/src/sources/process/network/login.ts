@@ -10,7 +10,7 @@ import type { TokenAnswer } from './token-endpoint.js';
 const NO_LIFETIME =
   'the login has no number of seconds at "oauth.expiresIn"; correct it, or set a duration such as "30m"';
 const SEVERAL_LIFETIMES =
-  'the cookies of the login have different lifetimes, and the shortest counts; to log in less often, set "oauth.expiresIn" to a duration';
+  'the cookies of the login have different lifetimes, and the shortest counts; to log in less often, set "oauth.sessionCookie" or "oauth.expiresIn"';
 
 /** Returns the first wait after a refused login, in ms. A server may lock an account after a few wrong passwords. */
 export const refusalWaitOf = ({ refusalWait = 300_000 }: OAuthDefinition): number => refusalWait;
@@ -38,10 +38,10 @@ function isSuccessful(definition: OAuthDefinition, answer: TokenAnswer): boolean
 
 /** Returns undefined if the login has failed or its answer has no token. */
 export function readToken(definition: OAuthDefinition, answer: TokenAnswer): AccessToken['value'] | undefined {
-  const { token, url } = definition;
+  const { token, url, sessionCookie } = definition;
   if (!isSuccessful(definition, answer)) return undefined;
   if (usesCookies(definition)) {
-    const jar = new CookieJar(answer, url);
+    const jar = new CookieJar(answer, url, sessionCookie);
     return jar.lifetimes.length > 0 ? jar : undefined;
   }
   const text = token === undefined ? answer.fields.access_token : textAt(token, answer);
@@ -54,12 +54,12 @@ export const secretsOf = (value: AccessToken['value']): string[] =>
 
 /** Describes an answer for which `readToken` has returned nothing. */
 export function describeRefusal(definition: OAuthDefinition, answer: TokenAnswer): string {
-  const { token, success } = definition;
+  const { token, success, sessionCookie = token ?? 'access_token' } = definition;
   const { error } = answer.fields;
   const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
   const answered = `the token endpoint answered ${answer.status}${code}`;
   if (!meetsSuccess(definition, answer)) return `${answered}, which does not match "oauth.success"`;
-  if (answer.status < 300 || success?.status !== undefined) return `${answered} without "${token ?? 'access_token'}"`;
+  if (answer.status < 300 || success?.status !== undefined) return `${answered} without "${sessionCookie}"`;
   // Many servers set cookies in every response.
   const hasToken = token !== undefined && !usesCookies(definition) && Boolean(textAt(token, answer));
   return hasToken ? `${answered} with "${token}"; if that is a success, set "oauth.success.status"` : answered;

@@ -28,7 +28,8 @@ const PROVEN_AFTER = 60_000;
 /** The fields in which servers state the lifetime of a refresh token, in seconds. RFC 6749 defines none. */
 const LIFETIME_FIELDS = ['refresh_token_expires_in', 'refresh_expires_in', 'x_refresh_token_expires_in'];
 
-export const SESSION_ENDED = 'the source has deleted a cookie of the session';
+export const SESSION_ENDED =
+  'the source has deleted a cookie of the session, which needs every cookie of the login unless "oauth.sessionCookie" names one';
 
 const SHORT_SESSIONS =
   'two sessions in a row were rejected within a minute, as after a wrong password; if sessions are that short, set "oauth.expiresIn"';
@@ -124,8 +125,8 @@ export class OAuth {
   }
 
   /** Whether a session has lost a cookie. Many sites answer a request without it with their public data. */
-  hasEnded(token: AccessToken | undefined): boolean {
-    return token?.value instanceof CookieJar && token.value.hasEnded(this.context.clock.now());
+  hasEnded(token: AccessToken | undefined, how: 'some' | 'every' = 'some'): boolean {
+    return token?.value instanceof CookieJar && token.value.lacks(how, this.context.clock.now());
   }
 
   /** Whether a weak rejection is the only reason to renew the token. */

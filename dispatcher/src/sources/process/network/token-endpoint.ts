@@ -1,5 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { rootCertificates } from 'node:tls';
+import { getCACertificates, rootCertificates } from 'node:tls';
 import { writeJson } from '@trunkline/proto/internal';
 import { asDictionary, type Dictionary } from '../../../options/json.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -62,7 +61,5 @@ export async function requestToken(
 /** A private API can have a public token endpoint, so another host may also have a certificate of the usual authorities. */
 function tlsFor({ url, tls }: EndpointDefinition, address: string): EndpointDefinition['tls'] {
   if (tls?.ca === undefined || new URL(url).host === new URL(address).host) return tls;
-  const { NODE_EXTRA_CA_CERTS: file = '' } = process.env;
-  const extra = existsSync(file) ? readFileSync(file, 'utf8') : '';
-  return { ...tls, ca: [tls.ca, ...rootCertificates, extra].join('\n') };
+  return { ...tls, ca: [tls.ca, ...rootCertificates, ...getCACertificates('extra')].join('\n') };
 }
