@@ -36,7 +36,7 @@ export const cannotMove = (service: SourceServiceDefinition, outlet: Outlet): bo
 
 export const INTERRUPTED = 'a reload has changed the source of the request';
 
-/** Returns the ID of the body to which a service's outlets keep, or 0. */
+/** Returns the ID of the body that a service's outlets conform to, or 0. */
 export const bodyIdFor = (service: SourceServiceDefinition): number =>
   service.contractBody === undefined ? 0 : bodyIdOf(service.contractBody);
 
