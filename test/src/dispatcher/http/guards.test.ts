@@ -131,10 +131,12 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
   const access = {
     roles: {
       guest: { admin: ['metrics'] },
+      scraper: { admin: ['metrics'] },
       viewer: { admin: ['view'] },
       operator: { admin: ['view', 'kick', 'audit'] },
     },
     tokens: [
+      { name: 'prometheus', sha256: sha256('scrapes'), role: 'scraper' },
       { name: 'wall screen', sha256: sha256('looks'), role: 'viewer' },
       { name: 'night shift', sha256: sha256('acts'), role: 'operator' },
     ],
@@ -143,7 +145,8 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
   const port = await MemoryHttpDispatcher.open(context, services, { access });
   const as = (token: string) => ({ ...(token !== '' && { authorization: `Bearer ${token}` }) });
   const table: [token: string, view: number, metrics: number, kick: number, audit: number][] = [
-    ['', 403, 200, 403, 403],
+    ['', 401, 401, 401, 401],
+    ['scrapes', 403, 200, 403, 403],
     ['looks', 200, 403, 403, 403],
     ['acts', 200, 403, 200, 200],
     ['wrong', 401, 401, 401, 401],
@@ -172,8 +175,12 @@ test('enforces roles over HTTP and records the caller in the audit log', async (
     [
       ['night shift', 'ok'],
       ['wall screen', 'FORBIDDEN'],
-      ['127.0.0.1', 'FORBIDDEN'],
+      ['prometheus', 'FORBIDDEN'],
+      ['127.0.0.1', 'UNAUTHENTICATED'],
     ],
   );
-  assert.match((await port.request('/metrics')).text, /^trunkline_audited_total\{result="FORBIDDEN"\} \d/m);
+  assert.match(
+    (await port.request('/metrics', { headers: as('scrapes') })).text,
+    /^trunkline_audited_total\{result="FORBIDDEN"\} \d/m,
+  );
 });
