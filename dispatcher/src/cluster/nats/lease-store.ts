@@ -304,9 +304,11 @@ export class NatsLeaseStore implements LeaseStore {
     const lease = isRemoved ? undefined : readLease(node, message.data);
     if (lease === undefined && !isRemoved)
       this.log.warn({ failure: 'cluster', node, revision }, 'ignoring an invalid lease');
+    // A load can deliver a lease and then its removal.
+    const wasReported = this.presence.nodes.has(node);
     if (lease === undefined) this.presence.nodes.delete(node);
     else this.presence.nodes.add(node);
-    if (lease !== undefined || this.watch.complete) this.events?.onLease(node, revision, lease);
+    if (lease !== undefined || wasReported || this.watch.complete) this.events?.onLease(node, revision, lease);
   }
 
   private complete(): void {
