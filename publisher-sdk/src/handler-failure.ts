@@ -16,6 +16,11 @@ const FAILURES: readonly ErrorCode[] = [
   'CLOSED',
 ];
 
+/** Codes with which a stream's handler prevents a retry. */
+const REFUSALS: readonly ErrorCode[] = ['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
+
+export const isFinalRefusal = ({ code, retryable }: TrunklineError): boolean => REFUSALS.includes(code) && !retryable;
+
 /** Codes whose messages can quote a body, its keys, or the exception of a getter or `toJSON` method. */
 const QUOTING: readonly ErrorCode[] = ['BODY_INVALID', 'META_INVALID'];
 
@@ -29,8 +34,11 @@ export interface HandlerFailure {
   readonly isRefusal: boolean;
 }
 
-/** Never throws, whatever the handler has thrown. */
-export function handlerFailure(thrown: unknown, service: number): HandlerFailure {
+/**
+ * Never throws, whatever the handler has thrown.
+ * @param isCall Whether each run of the handler ends with an answer.
+ */
+export function handlerFailure(thrown: unknown, service: number, isCall = false): HandlerFailure {
   const sent = sendable(thrown);
   if (sent !== undefined && !Reflect.has(thrown as object, FAILED_CALL)) {
     return { sent, reported: thrown as TrunklineError, isRefusal: !FAILURES.includes(sent.code) };
@@ -38,8 +46,9 @@ export function handlerFailure(thrown: unknown, service: number): HandlerFailure
   const text = `the handler of service ${service} failed: ${messageOf(thrown)}`;
   const reported = new TrunklineError('HANDLER_FAILED', text, { cause: thrown });
   // The handler's own call concerns other services and hosts. Its subscribers learn only whether a retry can help, and
-  // that the outcome is unknown if the handler does not know it either.
-  const code = sent?.code === 'OUTCOME_UNKNOWN' ? sent.code : 'HANDLER_FAILED';
+  // that the outcome is unknown if the handler does not know it either. A stream is retried after HANDLER_FAILED.
+  const endsStream = !isCall && sent !== undefined && isFinalRefusal(sent);
+  const code = sent?.code === 'OUTCOME_UNKNOWN' ? sent.code : endsStream ? 'REFUSED' : 'HANDLER_FAILED';
   return { sent: new TrunklineError(code, undefined, { retryable: sent?.retryable }), reported, isRefusal: false };
 }
 

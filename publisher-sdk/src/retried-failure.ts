@@ -1,10 +1,7 @@
-import type { ErrorCode } from '@trunkline/proto';
-import { handlerFailure } from './handler-failure.js';
+import { handlerFailure, isFinalRefusal } from './handler-failure.js';
 import type { ProviderSubscription } from './provider-subscription.js';
 import type { Subscription } from './subscription.js';
 import { TableTooLarge } from './table-rows.js';
-
-const REFUSALS: readonly ErrorCode[] = ['REFUSED', 'PARAMS_INVALID', 'FORBIDDEN'];
 
 /** Ends a subscription after an exception of its handler. The dispatcher calls the handler again, except after a refusal. */
 export function retryUnlessRefused(given: Subscription, error: unknown): void {
@@ -13,11 +10,11 @@ export function retryUnlessRefused(given: Subscription, error: unknown): void {
     subscription.failed(error);
     return;
   }
-  const { sent, reported } = handlerFailure(error, subscription.code);
+  const { sent, reported, isRefusal } = handlerFailure(error, subscription.code);
   const { code, message } = sent;
-  const isRefusal = REFUSALS.includes(code) && !sent.retryable;
-  const retryable = !isRefusal && !(reported instanceof TableTooLarge);
-  if (!isRefusal) subscription.peer.report(reported);
+  const isFinal = isFinalRefusal(sent);
+  const retryable = !isFinal && !(reported instanceof TableTooLarge);
+  if (!isFinal || !isRefusal) subscription.peer.report(reported);
   // This accepts the request. It also declares a table, which makes the dispatcher retry without the option `retry`.
   if (retryable) subscription.stale(message);
   if (subscription.accepted) subscription.end({ code, message, retryable });

@@ -8,7 +8,7 @@ import signal
 import threading
 
 import pytest
-from support import LOSSLESS, PATIENCE, PLAIN, QUEUE, forever, in_loop, leftovers, python, until
+from support import KEYED, LOSSLESS, PATIENCE, PLAIN, QUEUE, forever, in_loop, leftovers, python, until
 
 import trunkline
 from trunkline import Response, TrunklineError, sync
@@ -90,6 +90,28 @@ async def test_the_error_of_a_handlers_own_call_is_logged_and_not_sent(address, 
             assert f"Error: {code}" in caplog.text
         with pytest.raises(TrunklineError, match="REFUSED: for backends only"):
             await client.request(1951)
+
+
+@in_loop
+async def test_a_table_is_retried_after_a_retryable_inner_error_and_ends_after_a_refusal(address, n, caplog):
+    async with trunkline.connect(address) as client:
+        runs = []
+
+        @client.provide(PLAIN + n)
+        async def inner():
+            runs.append(None)
+            raise TrunklineError("FORBIDDEN", "ledger 77", retryable=len(runs) == 1)
+
+        @client.provide_table(KEYED + n)
+        async def outer(table):
+            await client.request(PLAIN + n)
+
+        with pytest.raises(TrunklineError, match=r"^REFUSED: the provider refused the request$") as raised:
+            async with asyncio.timeout(PATIENCE), client.subscribe(KEYED + n) as subscription:
+                async for _ in subscription:
+                    pass
+        assert (len(runs), raised.value.retryable) == (2, False)
+        assert "the handler of service" in caplog.text
 
 
 @in_loop

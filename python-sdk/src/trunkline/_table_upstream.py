@@ -13,9 +13,7 @@ from ._provided_table import ProvidedTable
 from ._table_rows import TableTooLargeError
 from ._table_sender import TableSender
 from ._threads import Worker, call_anywhere, post
-from ._upstream import MAX_REASON, Upstream
-
-REFUSALS = ("REFUSED", "PARAMS_INVALID", "FORBIDDEN")
+from ._upstream import MAX_REASON, REFUSALS, Upstream
 
 
 class _SetupError(TrunklineError):

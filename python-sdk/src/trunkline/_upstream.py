@@ -30,6 +30,8 @@ NOT_ACCEPTED = 1
 # The `sequence` of a NOT_PROVIDED for a command whose handler has not been called (M-220).
 NOT_STARTED = 1
 WAITING = payloads.Status("stale", "waiting for the previous handler to stop and the new one to start")
+# The codes with which the handler of a stream prevents a retry.
+REFUSALS = ("REFUSED", "PARAMS_INVALID", "FORBIDDEN")
 # These replace messages that can quote a body, its keys, or the exception of a serializer.
 _UNQUOTED = {
     "BODY_INVALID": "the body cannot be encoded or decoded",
@@ -55,10 +57,13 @@ def _handler_failed(*, retryable: bool = False) -> TrunklineError:
     return TrunklineError("HANDLER_FAILED", "the provider's handler raised an exception", retryable=retryable)
 
 
-def _hidden(error: TrunklineError) -> TrunklineError:
+def _hidden(error: TrunklineError, *, is_call: bool) -> TrunklineError:
     """Replaces the error of a handler's own call, which concerns other services and hosts."""
     if error.code == "OUTCOME_UNKNOWN":
         return TrunklineError(error.code, "the command may or may not have run")
+    # A stream is retried after HANDLER_FAILED.
+    if not is_call and error.code in REFUSALS and not error.retryable:
+        return TrunklineError("REFUSED", "the provider refused the request")
     return _handler_failed(retryable=error.retryable)
 
 
@@ -232,7 +237,7 @@ class Upstream:
         code = self.route.code
         if isinstance(error, TrunklineError) and error._is_failed_call and not self.is_over:
             log.error("the handler of service %d failed", code, exc_info=error)
-            self._fail(_hidden(error))
+            self._fail(_hidden(error, is_call=self.handler.answers_calls))
         elif isinstance(error, TrunklineError):
             failure = _reportable(error)
             if failure.code == "PARAMS_INVALID" and not self.is_accepted:

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { connect as connectProvider, TrunklineError } from '@trunkline/publisher';
-import { connect } from '@trunkline/subscriber';
+import { connect as connectProvider, type Provider, TrunklineError } from '@trunkline/publisher';
+import { connect, type EndEvent } from '@trunkline/subscriber';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
+import { until } from '../support/wait.js';
 
 const [OUTER, INNER, UNSERVED, UNKNOWN] = [1, 2, 3, 999];
 
@@ -33,3 +34,41 @@ test("the error of a handler's own call is reported to the provider, and not sen
   );
   await assert.rejects(client.request(INNER), { code: 'REFUSED', message: 'for backends only' });
 });
+
+/** Ways in which a stream's handler passes on the error of its own call, after it has accepted the request. */
+const streams: Record<string, (provider: Provider, call: () => Promise<unknown>) => unknown> = {
+  'a table': (provider, call) => provider.provideTable(OUTER, async () => void (await call())),
+  'a generator': (provider, call) =>
+    provider.provide(OUTER, async function* () {
+      yield await call();
+    }),
+  'end(error)': (provider, call) =>
+    provider.provide(OUTER, (subscription) => void call().catch((error) => subscription.end(error))),
+};
+
+for (const [what, provide] of Object.entries(streams)) {
+  test(`${what} is retried after a retryable inner error, ends after a refusal, and hides both`, async (t) => {
+    const outer = { code: OUTER, keep: 'lastPerKey', retry: true };
+    const { address } = await InProcessDaemon.start(t, [outer, { code: INNER }]);
+    const [provider, client] = [await connectProvider(address, quiet), await connect(address, quiet)];
+    t.after(() => Promise.all([provider.close(), client.close()]));
+    const reported: string[] = [];
+    provider.on('error', ({ code, message }) => code === 'HANDLER_FAILED' && reported.push(message));
+    let runs = 0;
+    provider.provideCall(INNER, () => {
+      throw new TrunklineError('FORBIDDEN', 'ledger 77', { retryable: ++runs === 1 });
+    });
+    provide(provider, () => client.request(INNER));
+    const seen: unknown[] = [];
+    const errors: EndEvent[] = [];
+    const subscription = client.subscribe(OUTER, {}, () => {});
+    subscription.on('status', (...status) => seen.push(status));
+    subscription.on('end', (end) => errors.push(end));
+    await until(() => errors.length > 0 || runs > 2, 'the stream ends');
+    assert.equal(runs, 2);
+    const { code, message, retryable } = errors[0]!;
+    assert.deepEqual([code, message, retryable], ['REFUSED', 'the provider refused the request', false]);
+    assert.doesNotMatch(JSON.stringify(seen), /ledger/);
+    assert.equal(reported.filter((text) => text.includes('ledger 77')).length, 2);
+  });
+}
