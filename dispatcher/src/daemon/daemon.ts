@@ -23,7 +23,7 @@ import { dispatcherVersion } from '../version.js';
 import { createLog, type DaemonLog } from './log.js';
 import { Parts } from './parts.js';
 import type { PinoLogger } from './pino-logger.js';
-import { createReloadDigest } from './reload-digest.js';
+import { createReloadDigest, OutdatedPreview } from './reload-digest.js';
 import { type Running, startParts } from './start-parts.js';
 
 export interface DaemonOptions {
@@ -180,10 +180,7 @@ export class Daemon {
   private async read({ digest }: Lenient<ReloadOptions>): Promise<ConfigurationSnapshot> {
     const snapshot = await this.origin.read();
     if (digest === undefined || digest === this.digestOf(this.snapshot, snapshot)) return snapshot;
-    throw new TrunklineError(
-      'CONFIG_INVALID',
-      'nothing was reloaded, because a file or the running dispatcher has changed since the dry run: preview the reload again',
-    );
+    throw new OutdatedPreview();
   }
 
   /** Does the slow work of a reload. Rejects with all reasons to refuse it. */
@@ -207,6 +204,10 @@ export class Daemon {
       reloader.refusedAt = undefined;
       return withWarnings(report, snapshot.loaded.warnings);
     } catch (error) {
+      if (error instanceof OutdatedPreview) {
+        this.log.info({}, `reload: ${error.message}`);
+        throw error;
+      }
       reloader.refusedAt = Date.now();
       const problems = error instanceof Error && 'problems' in error ? error.problems : undefined;
       this.log.error(

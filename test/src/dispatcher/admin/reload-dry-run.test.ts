@@ -66,6 +66,7 @@ test('a reload with the digest of a dry run applies only what that has read', as
     const { configuration } = local.dispatcher;
     await assert.rejects(reload({ digest }), { message: /has changed since the dry run/ });
     assert.equal(local.dispatcher.configuration, configuration);
+    assert.equal(local.dispatcher.reloader.refusedAt, undefined);
   };
 
   // Nobody can compute the digest of a guessed secret, not even with a dispatcher of their own.
