@@ -26,9 +26,11 @@ test("the template's login", requires('chromium'), async (t) => {
 
   const site = await startSite(t, [`import ${JSON.stringify(join(folder, 'page/main.tsx'))};`]);
   site.target.port = Number(new URL(daemon.httpAddress).port);
+  let isLogoutDown = false;
   site.middlewares.push((request, response, next) => {
+    if (request.url === '/logout' && isLogoutDown) response.writeHead(502).end('Bad Gateway');
     // Unlike the development login, most logins leave the application at a logout.
-    if (request.url === '/logout')
+    else if (request.url === '/logout')
       response.writeHead(303, { location: '/login', 'set-cookie': 'development_user=; Path=/' }).end();
     else if (request.url === '/') response.writeHead(200, { 'content-type': 'text/html' }).end(INDEX);
     else next();
@@ -61,6 +63,25 @@ test("the template's login", requires('chromium'), async (t) => {
     await logOut(second);
     await hasEnded(first);
     await until(() => !usersConnected().includes('ada'), 'Ada has no connection');
+  });
+
+  await t.test('a failed logout ends no session', async () => {
+    const first = await logIn('ada');
+    const second = await open('/');
+    for (const tab of [second, first]) await tab.shows(/Your orders live.*boots/s);
+    await first.page.run(`{
+      const send = fetch;
+      window.fetch = (url) => send(url).finally(() => (window.asked = url));
+    }`);
+    isLogoutDown = true;
+    await second.page.run(`document.querySelector('header button').click()`);
+    await second.shows(/Bad Gateway/);
+    isLogoutDown = false;
+    await until(
+      async () => (await first.page.run('window.asked')) === '/api/session',
+      'the other tab has checked the login',
+    );
+    assert.match(await first.text(), /ada\s+Log out.*boots/s);
   });
 
   await t.test("another user's login ends the previous user's tabs", async () => {
