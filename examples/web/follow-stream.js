@@ -10,7 +10,8 @@ const FIRST_PAUSE = 1000;
 const LONGEST_PAUSE = 30_000;
 
 /**
- * Opens a stream, and resumes it after every failure.
+ * Opens a stream, and resumes it after every failure. If another user has logged in meanwhile, the stream ends with the
+ * code UNAUTHENTICATED, and the page must discard its data.
  *
  * @param url The stream's URL, with its params.
  * @param listeners Functions by event name: message, removed, gap, snapshot, status and end. Each receives the parsed
@@ -21,6 +22,8 @@ const LONGEST_PAUSE = 30_000;
  */
 export function followStream(url, listeners, { after = '', tokenUrl } = {}) {
   let pause = FIRST_PAUSE;
+  /** The stream's user, as the dispatcher has reported it. */
+  let user;
   /** Cancels whatever is in progress: the request for a token, the stream or the pause. */
   let cancel;
 
@@ -37,8 +40,11 @@ export function followStream(url, listeners, { after = '', tokenUrl } = {}) {
   }
 
   function open() {
-    const query = new URLSearchParams({ heartbeat: '5s', after });
+    const query = new URLSearchParams({ heartbeat: '5s', after, ...(user && { user }) });
     const source = new EventSource(`${url}${url.includes('?') ? '&' : '?'}${query}`);
+    source.addEventListener('heartbeat', ({ data }) => {
+      user ??= JSON.parse(data).user;
+    });
     const fail = () => retry('no connection');
     const stopWatching = watchHeartbeats(source, fail);
     source.onerror = fail;

@@ -3,6 +3,7 @@ import type { AccessValues } from '../options/tables/access.js';
 import { AuthenticationError, quoted } from './authentication-error.js';
 import { forEndUsers } from './end-user-roles.js';
 import { AccessRole, FULL_ROLE, type RoleDefinition } from './role.js';
+import { isOperator, unlistedLesserRoles } from './role-comparison.js';
 import { RoleTable } from './role-table.js';
 
 export type TokenDefinition = AccessValues['tokens'][number];
@@ -159,6 +160,7 @@ export class Access {
   private readonly roles: RoleTable;
   /** The same roles as they apply to JWTs with and without a user's name. */
   private readonly jwtRoles: Readonly<Record<'named' | 'unnamed', RoleTable>>;
+  private readonly lesserRoles: readonly RoleDefinition[];
   /** The named tokens by hash. AMQP users who have the same password share a hash. */
   private readonly hashes = new Map<string, TokenDefinition[]>();
   private readonly users: ReadonlyMap<string, UserDefinition>;
@@ -175,6 +177,7 @@ export class Access {
     const tableFor = (isNamed: boolean) => new RoleTable(roles.map((role) => forEndUsers(role, isNamed)));
     this.roles = new RoleTable(roles);
     this.jwtRoles = { named: tableFor(true), unnamed: tableFor(false) };
+    this.lesserRoles = definition === undefined ? [] : unlistedLesserRoles(definition);
     for (const token of definition?.tokens ?? []) {
       if (this.hashes.get(token.sha256)?.push(token) === undefined) this.hashes.set(token.sha256, [token]);
     }
@@ -288,10 +291,7 @@ export class Access {
       } = await this.tools!.verify(token, jwt);
       const roles = [claimed].flat();
       const role = this.roleOfToken(jwt, name, roles, readClaims);
-      if (role === undefined)
-        return rejected(
-          `none of the token's roles ${quoted(roles)} is in "access.jwt.roles", and "access.jwt.defaultRole" is not set`,
-        );
+      if (role === undefined) return rejected(this.whyNoRole(roles));
       const claimsHash = this.claimsHashOf(name, readClaims);
       return { name, role, claimedRoles: roles, readClaims, claimsHash, by: 'signature', proof: token, expires };
     } catch (error) {
@@ -316,7 +316,26 @@ export class Access {
   ): AccessRole | undefined {
     const allowed = claimed.filter((name) => name === defaultRole || listed.includes(name));
     const table = this.jwtRoles[user === '' ? 'unnamed' : 'named'];
-    return table.find(allowed, readClaims) ?? table.find([defaultRole], readClaims);
+    const role = table.find(allowed, readClaims);
+    if (role !== undefined || this.lesserRoleOf(claimed) !== undefined) return role;
+    return table.find([defaultRole], readClaims);
+  }
+
+  /** Returns a claimed role if the default role would promote the token beyond each defined role that it claims. */
+  private lesserRoleOf(claimed: readonly string[]): RoleDefinition | undefined {
+    const defined = this.definition!.roles.filter(({ name }) => claimed.includes(name));
+    return defined.every((role) => this.lesserRoles.includes(role)) ? defined[0] : undefined;
+  }
+
+  private whyNoRole(claimed: readonly string[]): string {
+    const lesser = this.lesserRoleOf(claimed);
+    if (lesser === undefined)
+      return `none of the token's roles ${quoted(claimed)} is in "access.jwt.roles", and "access.jwt.defaultRole" is not set`;
+    const name = quoted(lesser.name);
+    const remedy = isOperator(lesser)
+      ? 'rename that role if the claim belongs to your application'
+      : `add ${name} to "access.jwt.roles", or rename that role if the claim means something else`;
+    return `the token claims the role ${name}, which is not listed, and "access.jwt.defaultRole" would allow more; ${remedy}`;
   }
 
   private principal(

@@ -19,3 +19,6 @@ export function quoted(value: unknown): string {
   const text = JSON.stringify(value) ?? 'missing';
   return text.length > MAX_QUOTED ? `${text.slice(0, MAX_QUOTED)}…` : text;
 }
+
+/** Whether the dispatcher could not check the credentials, which may well be valid. */
+export const isUndecided = (error: unknown): boolean => error instanceof AuthenticationError && error.retryable;

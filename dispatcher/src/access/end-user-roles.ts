@@ -1,9 +1,9 @@
 // The defaults that a role has when a JWT or anonymous access grants it.
 import { endUserLimits } from '../options/tables/access.js';
-import type { RoleDefinition } from './role.js';
+import { grantsNothing, type RoleDefinition } from './role.js';
 
 /** Whether a role may provide, publish or consume, also over AMQP. */
-function isForBackends({ codes: { provide, publish, consume }, amqp = [] }: RoleDefinition): boolean {
+export function isForBackends({ codes: { provide, publish, consume }, amqp = [] }: RoleDefinition): boolean {
   const usesAmqp = amqp === 'all' || amqp.some(({ write, read }) => write !== '' || read !== '');
   return usesAmqp || [provide, publish, consume].some(({ length }) => length > 0);
 }
@@ -13,5 +13,6 @@ export function forEndUsers(role: RoleDefinition, isNamed: boolean): RoleDefinit
   const groups = role.groups ?? [];
   if (isForBackends(role)) return { ...role, groups };
   const defaults = isNamed ? endUserLimits : { maxMessage: endUserLimits.maxMessage };
-  return { ...role, groups, limits: { ...defaults, ...role.limits } };
+  const limits = { ...defaults, ...role.limits };
+  return { ...role, groups, limits, ...(grantsNothing(role) && { statedLimits: role.limits ?? {} }) };
 }

@@ -57,6 +57,8 @@ export interface RoleDefinition {
   /** Conditions on the params of subscriptions. */
   readonly restrictions?: readonly Restriction[];
   readonly limits?: RoleLimits | undefined;
+  /** Set on an end users' role without any permission: `limits` without the defaults. */
+  readonly statedLimits?: RoleLimits;
   /** The delivery groups and consumer groups that the role may join. A trailing `*` matches any rest of a name. */
   readonly groups?: readonly string[] | undefined;
   /** Set on the role of clients without credentials, so that a refusal mentions the missing token. */
@@ -74,6 +76,10 @@ const hasCode = (ranges: readonly AllowedCodes[] = [], code: number): boolean =>
   ranges.some(({ from, to }) => from <= code && code <= to);
 
 export const NO_CODES = { subscribe: [], provide: [], publish: [], consume: [] };
+
+export function grantsNothing({ codes, admin, invalidate = [], adminQueues = [], amqp = [] }: RoleDefinition): boolean {
+  return [...Object.values(codes), admin, invalidate, adminQueues, amqp].every(({ length }) => length === 0);
+}
 
 /**
  * The permissions of one role, or the union of several roles. They are checked once per request or per batch of
@@ -222,11 +228,17 @@ export class AccessRole {
     return this.filterOf(this.granting(verb, code, params, group));
   }
 
-  /** Returns the highest value that the given single roles set for a limit, or undefined if one of them sets none. */
+  /**
+   * Returns the highest value that the given single roles set for a limit, or undefined if one of them sets none. Beside
+   * a role with permissions, a role without any counts only with the limits that it states.
+   */
   limit(name: RoleLimitName, roles = this.parts): RoleLimit | undefined {
     let highest: RoleLimit | undefined;
+    const hasPermissions = roles.some(({ definition }) => definition.statedLimits === undefined);
     for (const { definition } of roles) {
-      const max = definition.limits?.[name];
+      const stated = hasPermissions ? definition.statedLimits : undefined;
+      const max = (stated ?? definition.limits)?.[name];
+      if (max === undefined && stated !== undefined) continue;
       if (max === undefined) return undefined;
       if (highest === undefined || max > highest.max) highest = { max, role: definition.name };
     }

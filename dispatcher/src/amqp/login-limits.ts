@@ -1,6 +1,7 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { Principal } from '../access/access.js';
 import type { AuditSubject } from '../access/audit.js';
+import { isUndecided } from '../access/authentication-error.js';
 import type { Core } from '../core/core.js';
 import type { Limits } from '../core/limits.js';
 import { refuseSession } from '../protocol/user-limits.js';
@@ -23,6 +24,7 @@ export async function limitLogin(
   };
   count(addressOf(peer), { session: 0, name: '', role: '', address: peer });
   const user = await logIn().catch((error) => {
+    if (isUndecided(error)) throw new AmqpError('CONNECTION_FORCED', error.message);
     if (!(error instanceof TrunklineError && error.code === 'LIMIT_EXCEEDED')) throw error;
     limits.exceeded('sessions', { session: 0, name: '', role: '', address: peer }, error.message);
     throw new AmqpError('CONNECTION_FORCED', error.message);

@@ -1,4 +1,5 @@
 import { TrunklineError } from '@trunkline/proto';
+import { isUndecided } from '../access/authentication-error.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { AmqpLogin, AmqpUser } from './connection/connection-settings.js';
 
@@ -9,6 +10,7 @@ export const GUEST = 'guest';
  * Authenticates an AMQP client. The login is a configured user's name and password, or has a token as its password.
  * Otherwise `guest`/`guest` is anonymous. Resolves with undefined if authentication fails.
  * @throws TrunklineError LIMIT_EXCEEDED if the password was not checked. Clients do not retry a wrong password.
+ * @throws AuthenticationError if a JWT could not be checked.
  */
 export async function logIn(authenticator: Authenticator, login: AmqpLogin): Promise<AmqpUser | undefined> {
   const { mechanism, user, password, peer } = login;
@@ -22,6 +24,7 @@ export async function logIn(authenticator: Authenticator, login: AmqpLogin): Pro
   if (known !== undefined) return known instanceof TrunklineError ? undefined : { name: user, principal: known };
   const isGuest = user === GUEST && password === GUEST;
   const principal = await authenticator.verify(isGuest ? '' : password, user, peer);
+  if (isUndecided(principal)) throw principal;
   if (principal instanceof TrunklineError) return undefined;
   const nameMismatch = principal.by === 'hash' && principal.name !== user;
   if (nameMismatch || (principal.by === 'nothing' && !isGuest)) {

@@ -9,12 +9,12 @@ import { ClaimsTemplate, FilterCompiler } from '../filters/index.js';
 import { Pattern } from '../filters/pattern.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
-import type { AccessValues } from '../options/tables/access.js';
+import { type AccessValues, type RoleInput, role as roleSection } from '../options/tables/access.js';
 import { maxCode, parseCode } from '../options/units.js';
 import { codeOptions } from '../routing/plan/permission-changes.js';
 import type { JsonDocument } from './document.js';
 import { buildJwt, checkClaimedRoles, checkJwt } from './jwt.js';
-import type { Path } from './problems.js';
+import { formatPath, type Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { isReserved, type ServiceNames } from './service-names.js';
 
@@ -47,7 +47,12 @@ export function checkAccess(
   for (const [index, name] of asList(jwt.roles).entries()) checkRoleName(['access', 'jwt', 'roles', index], name);
   if (jwt !== access.jwt) return;
   checkJwt(document, jwt, files);
-  checkClaimedRoles(document, access);
+  // Only valid roles can be compared.
+  if (document.problems.some(({ path }) => path.startsWith(formatPath(['access', 'roles'])))) return;
+  const built = Object.entries(roles).map(([name, role]) =>
+    buildRole(name, roleSection.read(role as RoleInput)!, names),
+  );
+  checkClaimedRoles(document, access, built);
 }
 
 function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): void {

@@ -1,6 +1,9 @@
 import type { JwtDefinition } from '../access/access.js';
 import { isRemoteWithoutTls } from '../access/credentials/key-urls.js';
 import { readPublicKeys } from '../access/credentials/public-keys.js';
+import { isForBackends } from '../access/end-user-roles.js';
+import type { RoleDefinition } from '../access/role.js';
+import { covers, isOperator } from '../access/role-comparison.js';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import { type AccessValues, PUBLIC_KEY_ALGORITHMS } from '../options/tables/access.js';
 import type { JsonDocument } from './document.js';
@@ -49,23 +52,29 @@ export function checkJwt(document: JsonDocument, jwt: Dictionary, files: Referen
   files.check(at('keysFile'), keysFile, readPublicKeys);
 }
 
-/** Requires `roles` wherever the other settings rely on the roles that tokens claim. */
-export function checkClaimedRoles(document: JsonDocument, access: Dictionary): void {
+/**
+ * Requires `roles` wherever the other settings have no effect without the roles that tokens claim. That `defaultRole`
+ * promotes no token does not depend on this check: see `Access`.
+ */
+export function checkClaimedRoles(document: JsonDocument, access: Dictionary, roles: readonly RoleDefinition[]): void {
   const { roles: listed, role, defaultRole } = asDictionary(access.jwt);
-  if (listed !== undefined) return;
-  const roles = asDictionary(access.roles);
+  if (listed !== undefined && (defaultRole !== undefined || asList(listed).length > 0)) return;
   const credentials = [access.tokens, access.users, access.keys, access.certificates].flatMap(asList);
   const given = new Set([defaultRole, ...credentials.map((entry) => asDictionary(entry).role)]);
-  const unused = Object.keys(roles).filter((name) => !given.has(name));
+  const unused = roles.filter(({ name }) => !given.has(name));
+  const fallback = roles.find(({ name }) => name === defaultRole);
+  const isLesser = (each: RoleDefinition) =>
+    fallback !== undefined && !covers(each, fallback) && (!isForBackends(each) || covers(fallback, each));
   // The line may be pasted unread, so it never suggests an operator's role.
-  const suggested = unused.filter((name) => asList(asDictionary(roles[name]).admin).length === 0);
-  const names = (suggested.length > 0 ? suggested : ['ROLE']).map((name) => JSON.stringify(name));
+  const suggested = roles.filter((each) => !isOperator(each) && (unused.includes(each) || isLesser(each)));
+  const names = suggested.length > 0 ? suggested.map(({ name }) => JSON.stringify(name)) : ['"ROLE"'];
   const remedy = `list the roles that tokens may claim, as in "roles": [${names.join(', ')}]`;
-  if (role !== undefined) document.report(at('role'), `this claim grants only the roles in "roles"; ${remedy}`);
+  if (role !== undefined && listed === undefined)
+    document.report(at('role'), `this claim grants only the roles in "roles"; ${remedy}`);
   else if (defaultRole === undefined)
     document.report(['access', 'jwt'], `no token would get a role; ${remedy}, or set "defaultRole"`);
   else if (unused.length > 0) {
-    const effect = `a JWT that claims the role ${JSON.stringify(unused[0])} would get "defaultRole", which may allow more`;
+    const effect = `a JWT that claims the role ${JSON.stringify(unused[0]!.name)} would not get it`;
     document.report(['access', 'jwt'], `${effect}; ${remedy}, or write "roles": []`);
   }
 }

@@ -1,5 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { type ErrorCode, TrunklineError, writeJson } from '@trunkline/proto/internal';
+import { isUndecided } from '../access/authentication-error.js';
 import type { Failures } from '../core/failures.js';
 import { PacedWriter, SLICE_BYTES } from './paced-writer.js';
 
@@ -72,7 +73,8 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   STATE_INVALID: 500,
 };
 
-export const statusOf = (code: ErrorCode): number => statuses[code] ?? 400;
+/** Applications treat status 401 as a logout, so it is only for credentials that have been checked. */
+export const statusOf = (error: TrunklineError): number => (isUndecided(error) ? 503 : (statuses[error.code] ?? 400));
 
 /** Sends HTTP responses and enforces the limits on unsent bytes and stalled clients. */
 export class HttpResponder {
@@ -182,7 +184,7 @@ export class HttpResponder {
 
   /** Sends an error with the matching HTTP status. */
   refuse(response: ServerResponse, error: TrunklineError): void {
-    this.fail(response, statusOf(error.code), error.code, error.message, error.retryable);
+    this.fail(response, statusOf(error), error.code, error.message, error.retryable);
   }
 }
 

@@ -15,6 +15,7 @@ function load(script = scriptOf(blocksOf('docs/http.md')('html'))) {
     pageClock: 0,
     dispatcherClock: 1e12,
     opened: 0,
+    url: '',
     tokens: 0,
     outage: '',
     isWarned: false,
@@ -43,8 +44,9 @@ function load(script = scriptOf(blocksOf('docs/http.md')('html'))) {
     onerror = () => {};
     private readonly timer = schedule(() => this.send('heartbeat', { time: now + world.dispatcherClock }), 0, 5000);
 
-    constructor() {
+    constructor(url: string) {
       super();
+      world.url = url;
       world.opened++;
       world.send = (name, fields) => this.send(name, fields);
       if (world.outage === 'dispatcher') schedule(() => timers.has(this.timer) && this.onerror(), 0);
@@ -136,6 +138,17 @@ test('the page of docs/http.md marks a value from before a gap', async () => {
     await page.advance(1000);
     assert.equal(page.price, price);
   }
+});
+
+test('a stream is reopened only for the user that the dispatcher has reported', async () => {
+  const page = load();
+  const userOf = () => new URL(page.url, 'http://localhost').searchParams.get('user');
+  page.send('heartbeat', { time: page.dispatcherClock, user: 'jwt:ada' });
+  await page.advance(6000);
+  assert.equal(userOf(), null);
+  page.window.dispatchEvent(new Event('pagehide'));
+  await page.advance(5000);
+  assert.deepEqual([page.opened, userOf()], [2, 'jwt:ada']);
 });
 
 const WITH_TOKEN = `addEventListener('stop', followStream('/stream', {}, { tokenUrl: '/cookie' }))`;

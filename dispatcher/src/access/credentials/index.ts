@@ -53,21 +53,26 @@ export class Credentials implements CredentialTools {
 
   async verify(token: string, definition: JwtDefinition): Promise<Claims> {
     const { provider } = this;
-    const { UnknownKeyError, verifyJwt } = await import('./jwt.js');
+    const { UnknownKeyError, verifyJwt, WrongSignatureError } = await import('./jwt.js');
     if (provider === undefined) return verifyJwt(token, this.keysOfFile(definition), definition);
     const tried = provider.keys;
     try {
       return await verifyJwt(token, tried ?? [], definition);
     } catch (error) {
       if (!(error instanceof UnknownKeyError)) throw error;
-      if (provider.keys === tried) await provider.refreshForUnknownKey();
+      const isCurrent = provider.keys !== tried || (await provider.refreshForUnknownKey());
       const { keys, problem } = provider;
       if (keys === undefined) {
         const message = "the dispatcher has not been able to fetch the identity provider's signing keys yet";
         throw new AuthenticationError(`${message}: ${problem}`, { message, retryable: true });
       }
       if (keys !== tried) return verifyJwt(token, keys, definition);
-      if (problem === '') throw error;
+      if (problem === '') {
+        if (isCurrent || error instanceof WrongSignatureError) throw error;
+        const message = "the token's key is unknown, and the dispatcher will look for new keys shortly: retry later";
+        const reason = `${error.reason}, and "access.jwt.jwksCooldown" delays the next fetch`;
+        throw new AuthenticationError(reason, { message, retryable: true });
+      }
       // The provider may have a new key that the dispatcher cannot see yet.
       const message =
         "the token's key is unknown, and the dispatcher cannot fetch the identity provider's signing keys";

@@ -23,6 +23,9 @@ const CURVES: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: '
 /** No trusted key verifies the token. A newer key set might. */
 export class UnknownKeyError extends AuthenticationError {}
 
+/** The trusted key that has the token's key ID does not verify it. */
+export class WrongSignatureError extends UnknownKeyError {}
+
 /**
  * Verifies the signature and the claims of a JWT.
  * @throws AuthenticationError
@@ -101,7 +104,8 @@ async function checkSignature(token: string, header: JWSHeaderParameters, keys: 
       detail ||= detailOf(error);
     }
   }
-  throw new UnknownKeyError(`the token's signature does not match the signing key for ${wanted}${detail}`);
+  const Rejection = header.kid !== undefined && found[0]!.id === header.kid ? WrongSignatureError : UnknownKeyError;
+  throw new Rejection(`the token's signature does not match the signing key for ${wanted}${detail}`);
 }
 
 /**

@@ -32,13 +32,17 @@ export class ProviderKeys {
     return this.download.done;
   }
 
-  /** Refreshes the keys for a token that no cached key verifies. The cooldown keeps forged tokens from flooding the provider. */
-  async refreshForUnknownKey(): Promise<void> {
+  /**
+   * Refreshes the keys for a token that no cached key verifies. The cooldown keeps forged tokens from flooding the provider.
+   * @returns False if there was no download.
+   */
+  async refreshForUnknownKey(): Promise<boolean> {
     if (this.download === undefined) {
-      if (this.closed || performance.now() < this.cooldownEnd) return;
+      if (this.closed || performance.now() < this.cooldownEnd) return false;
       this.cooldownEnd = performance.now() + this.definition.cooldown;
     }
     await this.refresh();
+    return true;
   }
 
   close(): void {

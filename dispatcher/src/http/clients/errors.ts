@@ -28,7 +28,7 @@ const INVALID_RESPONSES: readonly ErrorCode[] = ['BODY_INVALID', 'META_INVALID']
 export function clientStatus(error: TrunklineError): number {
   if (isOversizedParams(error)) return 413;
   if (error instanceof SessionError && INVALID_RESPONSES.includes(error.code)) return 502;
-  const status = statuses[error.code] ?? statusOf(error.code);
+  const status = statuses[error.code] ?? statusOf(error);
   // Clients and proxies retry these, but a handler that passes on the error of a nested call has started.
   const invitesRetry = status === 429 || status > 502;
   return error instanceof CommandError && !error.retryable && invitesRetry ? 502 : status;

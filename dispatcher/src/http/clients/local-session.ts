@@ -12,6 +12,7 @@ import {
   TrunklineError,
   Type,
 } from '@trunkline/proto/internal';
+import { AuthenticationError } from '../../access/authentication-error.js';
 import type { AdminContext } from '../../admin/context.js';
 import type { Peer } from '../../peers/peer.js';
 import type { FlushQueue } from './flush-queue.js';
@@ -143,6 +144,13 @@ export class LocalSession {
       credit: WINDOW,
       features: FEATURES,
     });
+  }
+
+  /** @throws AuthenticationError if the session was refused because its token could not be checked. */
+  checkLogin(): void {
+    if (this.closedBy?.code !== 'UNAUTHENTICATED' || !this.closedBy.retryable) return;
+    const { message } = this.closedBy;
+    throw new AuthenticationError(message, { message, retryable: true });
   }
 
   /** The dispatcher's state for the session. @throws TrunklineError if the session was refused or has ended. */

@@ -23,6 +23,7 @@ export const optionSchemas = {
   output: { enum: ['body', 'json'], description: 'With json, a message is an object with its metadata and body.' },
   final: { enum: ['true', 'false'], description: 'Whether to wait for the last response of a call. Default: false.' },
   heartbeat: { type: 'string', description: 'Interval of heartbeat events, from 1s to 30s. Default: none.' },
+  user: { type: 'string', description: 'The user that a heartbeat has reported. The stream ends for any other user.' },
   timeout: {
     type: 'string',
     description: 'Time to wait for the answer, such as 500ms. Default: 10s, or more to cover the deadline of a call.',
@@ -42,7 +43,19 @@ export type Verb = 'stream' | 'value' | 'request' | 'push' | 'publish';
 
 /** The options of each path. All paths except `publish` also take params. */
 export const optionsOf: Readonly<Record<Verb, readonly OptionName[]>> = {
-  stream: ['filter', 'removals', 'start', 'after', 'return', 'group', 'rate', 'overflow', 'output', 'heartbeat'],
+  stream: [
+    'filter',
+    'removals',
+    'start',
+    'after',
+    'return',
+    'group',
+    'rate',
+    'overflow',
+    'output',
+    'heartbeat',
+    'user',
+  ],
   value: ['filter', 'output', 'timeout', 'final'],
   request: ['output', 'timeout'],
   push: ['key', 'tag', 'timeout'],

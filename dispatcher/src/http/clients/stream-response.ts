@@ -49,6 +49,8 @@ export interface StreamRequest {
   readonly awaitsFirstValue: boolean;
   /** Interval of the heartbeat events that replace the keep-alive bytes, in ms. */
   readonly heartbeat: number | undefined;
+  /** The user that the first heartbeat reports, or an empty string. */
+  readonly user: string;
 }
 
 interface Status {
@@ -132,7 +134,7 @@ export class StreamResponse implements SessionListener {
   private get body(): EventSocket {
     if (this.socket !== undefined) return this.socket;
     const { response, services } = this;
-    const { format, heartbeat } = this.request;
+    const { format, heartbeat, user } = this.request;
     // The headers share one system call with the first events.
     response.socket!.cork();
     beginStream(services.responder, response, format);
@@ -146,7 +148,7 @@ export class StreamResponse implements SessionListener {
       const beat = () => this.event('heartbeat', { time: Date.now() });
       this.timer = setInterval(beat, heartbeat).unref();
       // The first heartbeat precedes any backlog, so that the client can measure the later ones against it.
-      beat();
+      this.event('heartbeat', { time: Date.now(), ...(user !== '' && { user }) });
     }
     return socket;
   }

@@ -215,7 +215,7 @@ const jwt = section(
     ).having({ defaultText: '`sub`, if it is a string' }),
     roles: list(
       'a list of role names',
-      'The [roles that a token can claim](jwt.md#limiting-roles-and-lifetime). Others are ignored. `defaultRole` need not be listed.',
+      'The [roles that a token can claim](jwt.md#limiting-roles-and-lifetime). Others are never granted. `defaultRole` need not be listed.',
       roleName('A role that a token can claim.'),
     )
       .with(distinct)

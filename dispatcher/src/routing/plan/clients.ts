@@ -1,5 +1,6 @@
 import type { AccessDefinition } from '../../access/access.js';
 import { FULL_ROLE, type RoleDefinition } from '../../access/role.js';
+import { unlistedLesserRoles } from '../../access/role-comparison.js';
 import { counted } from '../../core/words.js';
 import type { Configuration } from '../configuration.js';
 import { quoted } from './effect.js';
@@ -21,18 +22,23 @@ export function claimableRoles({ roles, jwt }: AccessDefinition): string[] {
 }
 
 const ANONYMOUS = 'clients without a token';
+const CLAIMING = 'JWTs with the role';
+
+const keyOf = (kind: string, name: string, secret = ''): string => `${kind} ${secret} ${name}`;
 
 /** The roles that a configuration gives to each credential. */
 class Credentials {
   /** The name and the role of each credential, by a key that includes its secret. */
   readonly entries = new Map<string, { readonly name: string; readonly role: RoleDefinition | undefined }>();
   private readonly roles: ReadonlyMap<string | undefined, RoleDefinition>;
+  /** The keys of the JWTs that do not fall back to the default role. */
+  private readonly rejected = new Set<string>();
 
   constructor(private readonly configuration: Configuration) {
     const { access, tokens } = configuration;
     this.roles = new Map(access?.roles.map((role) => [role.name, role]));
     const add = (kind: string, { name, role }: { name: string; role: string }, secret = '') =>
-      this.entries.set(`${kind} ${secret} ${name}`, { name: `${kind} ${quoted(name)}`, role: this.roles.get(role) });
+      this.entries.set(keyOf(kind, name, secret), { name: `${kind} ${quoted(name)}`, role: this.roles.get(role) });
     this.entries.set(ANONYMOUS, { name: ANONYMOUS, role: this.roles.get(access?.anonymous) });
     for (const token of tokens) this.entries.set(`shared ${token}`, { name: '', role: FULL_ROLE.definition });
     for (const token of access?.tokens ?? []) add('token', token, token.sha256);
@@ -40,12 +46,14 @@ class Credentials {
     for (const key of access?.keys ?? []) add('key', key, key.key);
     for (const certificate of access?.certificates ?? []) add('certificate', certificate);
     if (access?.jwt === undefined) return;
-    for (const name of claimableRoles(access)) add('JWTs with the role', { name, role: name });
+    for (const name of claimableRoles(access)) add(CLAIMING, { name, role: name });
+    for (const { name } of unlistedLesserRoles(access)) this.rejected.add(keyOf(CLAIMING, name));
     this.entries.set('JWTs', { name: 'JWTs without a known role', role: this.roles.get(access.jwt.defaultRole) });
   }
 
   roleOf(key: string): RoleDefinition | undefined {
     if (isOpen(this.configuration)) return FULL_ROLE.definition;
+    if (this.rejected.has(key)) return undefined;
     const fallback = key.startsWith('JWTs') ? 'JWTs' : key.startsWith('key ') ? ANONYMOUS : '';
     return (this.entries.get(key) ?? this.entries.get(fallback))?.role;
   }

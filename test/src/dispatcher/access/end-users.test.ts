@@ -82,3 +82,20 @@ test('end users join only the groups that their role lists', async (t) => {
   const member = (await closed.open(ada)).subscribe(LIVE, { return: 'group', group: 'workers' }, () => {});
   await assert.rejects(member.accepted(), refusal);
 });
+
+test('a second role without permissions lifts no limit, but can state a higher one', async (t) => {
+  const limits = { maxSessions: 3, maxMessage: '64KiB' };
+  const roles = { user: { subscribe: [LIVE], limits }, newsletter: {}, premium: { limits: { maxSessions: 9 } } };
+  const jwt = { secret: SECRET, roles: Object.keys(roles) };
+  const { dispatcher } = await InProcessDaemon.start(t, services, { access: { roles, jwt } });
+  const limitsOf = async (claims: object) => {
+    const found = await dispatcher.authenticator.identify(signWithSecret(claims), 'test', '');
+    assert.ok('role' in found);
+    return [found.role.limit('maxSessions')?.max, found.role.limit('maxMessage')?.max];
+  };
+  for (const user of [{ sub: 'ada' }, {}]) {
+    assert.deepEqual(await limitsOf({ ...user, role: ['user', 'newsletter'] }), [3, 65_536]);
+    assert.deepEqual(await limitsOf({ ...user, role: ['user', 'premium'] }), [9, 65_536]);
+  }
+  assert.deepEqual(await limitsOf({ sub: 'ada', role: 'newsletter' }), [1000, MIB]);
+});

@@ -7,7 +7,7 @@ const key = new SigningKey();
 const roles = {
   customer: { subscribe: [1], amqp: 'all' },
   guest: { subscribe: [1] },
-  admin: { admin: ['view', 'queues'], amqp: 'all' },
+  admin: { subscribe: [1], admin: ['view', 'queues'], amqp: 'all' },
 };
 const services = [{ code: 1 }, { code: 2, kind: 'queue' }];
 const seconds = (offset: number) => Math.floor(Date.now() / 1000) + offset;

@@ -33,8 +33,8 @@ async function start(t: TestContext, jwt: object) {
     fetch(local.dispatcher.httpAddress + path, { headers: { authorization: `Bearer ${token}` } });
   const status = async (token: string, path?: string) => (await request(token, path)).status;
   /** Returns the logged reason for the rejection of a token. */
-  const reason = async (token: string) => {
-    assert.equal(await status(token), 401);
+  const reason = async (token: string, expected = 401) => {
+    assert.equal(await status(token), expected);
     return String(local.logged.findLast(({ msg }) => msg === 'authentication failed: credentials refused')?.reason);
   };
   return { local, request, status, reason };
@@ -157,11 +157,22 @@ test('fetches the keys again for an unknown key, at most once per cooldown', asy
   server.keys.push({ kty: 'future' }, { kty: 'oct', k: 'AA' }, { ...encryption.jwk, use: 'enc' }, next.jwk);
   assert.deepEqual(await Promise.all([status(next.sign()), status(next.sign())]), [200, 200]);
   server.keys.push(last.jwk);
-  for (const token of [encryption.sign(), last.sign(), key.sign({ exp: undefined })])
+  // The dispatcher has not looked for these keys, so a retry may succeed.
+  for (const token of [encryption.sign(), last.sign()]) assert.equal(await status(token), 503);
+  for (const token of [new SigningKey(key.kid).sign(), key.sign({ exp: undefined })])
     assert.equal(await status(token), 401);
   assert.equal(server.fetches, 2);
   await local.daemon.reloadOrThrow();
   assert.equal(await status(last.sign()), 200);
+});
+
+test('a client with a new key connects once the cooldown after an unknown key has passed', async (t) => {
+  const server = await KeyServer.start(t, key);
+  const { local, status } = await start(t, { ...server.settings, jwksCooldown: '1s' });
+  assert.deepEqual([await status(key.sign()), await status(new SigningKey('retired').sign())], [200, 401]);
+  const next = new SigningKey('next');
+  server.keys.push(next.jwk);
+  await (await connect(local.address, { ...quiet, token: next.sign() })).close();
 });
 
 test('a key that the provider replaces under the same ID ends only the sessions of the old key', async (t) => {
@@ -209,7 +220,7 @@ test('keeps the cached keys when the provider answers wrongly, also across a rel
     await until(() => local.logged.some(({ problem }) => expected.test(String(problem))), `the log has ${expected}`);
     assert.equal(await status(token), 200);
   }
-  assert.match(await reason(new SigningKey('other').sign()), /no signing key .* refreshing the keys failed/);
+  assert.match(await reason(new SigningKey('other').sign(), 503), /no signing key .* refreshing the keys failed/);
   server.fault = () => {};
   await local.daemon.reloadOrThrow();
   assert.equal(await status(token), 200);
@@ -218,10 +229,15 @@ test('keeps the cached keys when the provider answers wrongly, also across a rel
 test('starts while the provider is down, and lets waiting clients in once it is back', async (t) => {
   const server = await KeyServer.start(t, key);
   server.fault = (request) => request.destroy();
-  const { local, reason } = await start(t, { ...server.settings, jwksCooldown: '50ms' });
-  assert.match(await reason(key.sign()), /not been able to fetch/);
+  const { local, status, reason } = await start(t, { ...server.settings, jwksCooldown: '50ms' });
+  assert.match(await reason(key.sign(), 503), /not been able to fetch/);
+  for (const verb of ['value', 'stream']) assert.equal(await status(key.sign(), `/services/1/${verb}`), 503, verb);
+  const headers = { authorization: `Basic ${btoa(`ada:${key.sign()}`)}` };
+  assert.equal((await fetch(`${local.dispatcher.httpAddress}/api/overview`, { headers })).status, 503);
+  const refusals = () => local.dispatcher.core.audit.results.get('UNAUTHENTICATED')!;
+  const before = refusals();
   const connecting = connect(local.address, { ...quiet, token: key.sign() });
-  await until(() => local.dispatcher.core.audit.results.get('UNAUTHENTICATED')! > 1, 'the client is rejected');
+  await until(() => refusals() > before, 'the client is rejected');
   server.fault = undefined;
   await (await connecting).close();
 });
@@ -271,7 +287,7 @@ test("asks the proxy for a tunnel to an https provider, and never logs the proxy
   await once(proxy, 'listening');
   useProxy(t, `http://ada:PASSWORD@127.0.0.1:${(proxy.address() as AddressInfo).port}`);
   const { local, reason } = await start(t, { jwksUrl: 'https://id.invalid/keys', issuer: ISSUER });
-  assert.match(await reason(key.sign()), /not been able to fetch.*403/);
+  assert.match(await reason(key.sign(), 503), /not been able to fetch.*403/);
   assert.deepEqual(tunnels[0], ['id.invalid:443', `Basic ${btoa('ada:PASSWORD')}`]);
   assert.doesNotMatch(JSON.stringify(local.logged), /PASSWORD/);
 });

@@ -25,7 +25,19 @@ async function check(t: TestContext, settings: object) {
 const mistakes: [string, (t: TestContext) => object, RegExp][] = [
   ['no role for a JWT', () => withJwt({ secret }), /"roles": \["user", "backend"\], or set "defaultRole"/],
   ['a claim without a list', () => withJwt({ secret, role: 'scope', defaultRole: 'user' }), /"roles": \["backend"\]/],
-  ['requireExpiry', () => withJwt({ secret, roles: [], requireExpiry: false }), /"maxLifetime": "none"/],
+  ['an empty list without a default role', () => withJwt({ secret, roles: [] }), /no token would get a role/],
+  [
+    'a missing list beside a lesser role that a token has',
+    () => ({
+      access: {
+        roles: { ...roles, trial: {}, staff: { subscribe: 'all' } },
+        tokens: ['trial', 'backend'].map((name) => namedToken(name)),
+        jwt: { secret, defaultRole: 'user' },
+      },
+    }),
+    /"roles": \["trial", "staff"\]/,
+  ],
+  ['requireExpiry', () => withJwt({ secret, roles: ['user'], requireExpiry: false }), /"maxLifetime": "none"/],
   [
     'jwksUrl without an issuer',
     () => withJwt({ ...provider, issuer: undefined, jwksUrl: 'https://id.invalid/keys' }),
@@ -52,7 +64,7 @@ const mistakes: [string, (t: TestContext) => object, RegExp][] = [
   ['a token with a shell variable', () => ({ tokens: ['$TOKEN'] }), /tokens\[0\].*written \$\{NAME\}/],
   [
     'a JWT secret with a template',
-    () => withJwt({ secret: '{{ lookup("env", "TRUNKLINE_JWT_SECRET") }}', roles: [] }),
+    () => withJwt({ secret: '{{ lookup("env", "TRUNKLINE_JWT_SECRET") }}', roles: ['user'] }),
     /secret.*written \$\{NAME\}/,
   ],
 ];
@@ -90,7 +102,7 @@ test('a role that a token may claim instead of the default one is an error until
   for (const anonymous of [undefined, 'backend']) {
     const { exit, text } = await check(t, { access: { ...access, anonymous } });
     assert.equal(exit, 2);
-    assert.match(text, /claims the role "backend" would get "defaultRole".*"roles": \["backend"\]/);
+    assert.match(text, /claims the role "backend" would not get it.*"roles": \["backend"\]/);
   }
   assert.equal((await check(t, withJwt({ ...jwt, roles: [] }))).exit, 0);
 });

@@ -235,3 +235,19 @@ test("an event stream that resumes with another user's ID gets a gap and its own
     assert.doesNotMatch(text, /row of ada/);
   }
 });
+
+test('an HTTP stream reports its user, and ends if it is opened for that user with the token of another', async (t) => {
+  const user = { subscribe: 'all', restrict: { 1: 'params.user == claims.sub' } };
+  const services = [{ code: 1 }, { code: 2, perUser: true }];
+  const shop = await Shop.start(t, services, { access: { ...access, roles: { ...access.roles, user } } });
+  for (const path of ['1/stream?params.user=ada&heartbeat=1s', '2/stream?heartbeat=1s']) {
+    const open = (token: string, query: string) =>
+      EventReader.open(t, shop.url(`/services/${path}${query}`), { ...SSE, authorization: `Bearer ${token}` });
+    for (const query of ['', '&user=jwt:ada']) await (await open(ADA, query)).received('"user":"jwt:ada"');
+    const { text } = await (await open(BOB, '&user=jwt:ada')).received('event: end');
+    assert.match(text, /"state":"ended".*"code":"UNAUTHENTICATED".*user has changed.*"retryable":false/s);
+    assert.doesNotMatch(text, /event: (heartbeat|snapshot)/);
+    const headers = { authorization: `Bearer ${BOB}` };
+    assert.equal((await fetch(shop.url(`/services/${path}&user=jwt:ada`), { headers })).status, 401);
+  }
+});
