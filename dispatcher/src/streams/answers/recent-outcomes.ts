@@ -8,6 +8,8 @@ import { type CallOutcome, canBePacked, OutcomePage, SharedOutcome } from './out
 import { idOf, type Resendable } from './resends.js';
 
 const MAX_BYTES = 32 * 1024 * 1024;
+/** The newest outcomes are not evicted with the caches, because a resend would then repeat its run. */
+const RESERVED_BYTES = 1024 * 1024;
 /** Only a session's newest answers can be in transit. The limit also keeps a busy one from displacing the others. */
 const MAX_PER_SESSION = 1000;
 /** A page takes this many requests, for this many ms. Its outcomes are removed together. */
@@ -41,7 +43,7 @@ export class RecentOutcomes implements TimerOwner, AnswerHolder {
     for (const caller of callers) this.addRequest(caller, kept);
     if (this.bytes > MAX_BYTES) this.removeWhile(() => this.bytes > MAX_BYTES);
     if (!this.timer.active) this.core.context.timers.start(this.timer, OUTCOME_LIFETIME + PAGE.span);
-    if (this.bytes > this.charged) this.charge();
+    if (this.bytes - RESERVED_BYTES > this.charged) this.charge();
   }
 
   private addRequest(request: Resendable, outcome: CallOutcome): void {
@@ -84,7 +86,7 @@ export class RecentOutcomes implements TimerOwner, AnswerHolder {
     const list = this.byOrigin.get(origin);
     if (list === undefined) return;
     while (list.pages.length > 0) this.removeOldestOf(list);
-    if (this.pages.size === 0) this.evict();
+    if (this.pages.size === 0) this.clear();
     else this.charge();
   }
 
@@ -106,7 +108,7 @@ export class RecentOutcomes implements TimerOwner, AnswerHolder {
   }
 
   private charge(): void {
-    this.charged = Math.ceil(this.bytes / CHARGE_STEP) * CHARGE_STEP;
+    this.charged = Math.ceil(Math.max(0, this.bytes - RESERVED_BYTES) / CHARGE_STEP) * CHARGE_STEP;
     this.core.memory.cache.resizeAnswer(this, this.charged);
   }
 
@@ -117,8 +119,12 @@ export class RecentOutcomes implements TimerOwner, AnswerHolder {
     if (oldest !== undefined) this.core.context.timers.start(this.timer, Math.max(1000, expiryOf(oldest) - now));
   }
 
-  /** Removes all outcomes, near the memory limit or at shutdown. */
   evict(): void {
+    this.removeWhile(() => this.bytes > RESERVED_BYTES);
+    this.charge();
+  }
+
+  clear(): void {
     this.core.context.timers.stop(this.timer);
     this.byOrigin.clear();
     this.pages.clear();

@@ -34,7 +34,7 @@ async function setUp(service: object, caller = CENTRE, broken = caller, more = {
     system.network.restore(broken);
     await advance(12_000);
   };
-  return { runs, client, advance, link, reconnect };
+  return { runs, client, advance, link, reconnect, memory: system.dispatchers.get(CENTRE)!.core.memory };
 }
 
 for (const [kind, service] of Object.entries(SERVICES)) {
@@ -97,6 +97,28 @@ for (const [kind, service] of Object.entries(SERVICES)) {
       });
     }
   }
+}
+
+for (const [later, expected] of [
+  [0, 'first'],
+  [10, 'again'],
+] as const) {
+  test(`low memory keeps the newest MiB of outcomes: after ${later} large ones, a resend gets "${expected}"`, async () => {
+    const { runs, client, advance, link, reconnect, memory } = await setUp(SERVICES.declared);
+    const answer = call(client);
+    for (let id = 0; id < later; id++) void call(client, { params: { id } });
+    await advance(100);
+    link.dropping = link.peer!.dropping = true;
+    runs[0]!.respond('first', { final: true });
+    await advance(1100);
+    for (const run of runs.slice(1)) run.respond('x'.repeat(200_000), { final: true });
+    await advance(100);
+    memory.cache.evict(Number.POSITIVE_INFINITY);
+    await reconnect();
+    runs[later + 1]?.respond('again', { final: true });
+    await advance(100);
+    assert.equal(await answer, expected);
+  });
 }
 
 const GUESTS = {
