@@ -11,11 +11,13 @@ import type { Severity } from '../core/timeline.js';
 import type { Peer } from '../peers/peer.js';
 import { LostProviders } from '../providers/lost-providers.js';
 import type { Provider } from '../providers/provider.js';
+import { answersReturnCheck } from '../providers/return-check.js';
 import { PROVIDER_REMOVED } from '../providers/static-providers.js';
 import type { Configuration } from '../routing/configuration.js';
 import type { ServiceDefinition } from '../routing/service.js';
 import { SOURCES_PROVIDER } from '../sources/definitions.js';
 import type { Registry } from '../streams/registry.js';
+import { ANSWERED, updateStatus } from '../streams/status/stream-status.js';
 import { streamOf } from '../streams/status/upstream-events.js';
 import type { Relay } from './relay/relay.js';
 import type { Relays } from './relay/relays.js';
@@ -113,7 +115,7 @@ export class ProviderSessions {
         });
       },
       onControl: (session, type, batch, at) => {
-        if (relay === undefined) events.onControl(session, type, batch, at);
+        if (relay === undefined || answersReturnCheck(type, batch, at)) events.onControl(session, type, batch, at);
         else relay.control(session, type, batch, at);
         return true;
       },
@@ -160,7 +162,7 @@ export class ProviderSessions {
    * session stays open.
    */
   busyChanged(provider: Provider, busy: boolean): void {
-    provider.relay?.silenceChanged(busy);
+    if (!busy && provider.session !== undefined) provider.returnCheck.begin(provider.session, this.core.now());
     provider.pacer.paused = busy;
     this.note(provider, busy ? 'warning' : 'info', busy ? 'is not responding' : 'responds again');
     if (busy && provider.relay !== undefined) {
@@ -177,6 +179,14 @@ export class ProviderSessions {
     if (busy) return;
     provider.pacer.providerResumed();
     this.registry.providerAvailable(provider);
+  }
+
+  /** Handles the answer to a return check. The streams that have had messages since the silence become live. */
+  returnConfirmed({ provider, session }: Peer): void {
+    if (provider?.session !== session || !provider.returnCheck.answered()) return;
+    this.core.bulkTasks.each([...provider.upstreams].values(), (upstream) => {
+      if (upstream.state === 'live') updateStatus(streamOf(upstream), ANSWERED);
+    });
   }
 
   private note(provider: Provider, severity: Severity, what: string): void {
@@ -196,6 +206,7 @@ export class ProviderSessions {
     this.providers.delete(provider);
     provider.pacer.paused = true;
     provider.prober.close();
+    provider.returnCheck.reset();
     // During shutdown, skip closing this provider's streams, because all streams are closed together later.
     if (this.core.stopping) return;
     const [hasLeft, reason] = [cause === 'left', `provider ${cause}`];

@@ -34,12 +34,6 @@ export class LinkDelay {
     }
   }
 
-  /** Called when the link has gone silent or returns. What it then delivers may have waited for the whole silence. */
-  silenceChanged(isSilent: boolean, now: number): void {
-    if (!isSilent) this.measure(now);
-    else if (!this.isWaiting) this.mark(this.session.lastReceived);
-  }
-
   /** Called when MARKED has arrived. */
   answered(): void {
     this.isWaiting = false;
