@@ -50,7 +50,7 @@ class ZmtpAcceptedLink implements Link {
 
   abandon(): void {
     this.close();
-    this.connection.peer.refuse('the peer is unresponsive');
+    this.connection.peer.abandon('the peer is unresponsive');
   }
 
   /** Closes the link but keeps the connection open. The peer's next batch starts a new link. */

@@ -159,6 +159,13 @@ export class ZmtpPeer implements FrameOwner {
     this.socket.destroy();
   }
 
+  /** Like `refuse`, and discards the data that the operating system would otherwise deliver when a silent link returns. */
+  abandon(reason: string): void {
+    // Only a TCP socket, which has a family, can be reset, and only before it has been shut down.
+    if (this.socket.writable && this.socket.remoteFamily !== undefined) this.socket.resetAndDestroy();
+    this.refuse(reason);
+  }
+
   limitBatches(bytes: number): void {
     this.reader.limit(Math.min(bytes, this.settings.maxBatchBytes));
   }

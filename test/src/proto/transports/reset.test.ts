@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { openTransport } from '@trunkline/proto/internal/node';
 import { FaultyProxy } from '../../support/faulty-proxy.js';
@@ -48,4 +50,27 @@ test('abandon closes a connection immediately', async (t) => {
     onDown: () => void downs++,
   });
   await until(() => downs > 0, 'the peer has noticed the disconnect');
+});
+
+// After an orderly close, the operating system would keep retransmitting the unsent data of a session that has ended.
+test('abandon resets a TCP connection', async (t) => {
+  const transport = openTransport();
+  t.after(() => transport.close());
+  const listener = await transport.listen('tcp://127.0.0.1:0', { onBatch: (link) => link.abandon?.() });
+  const ending = Promise.withResolvers<string | undefined>();
+  await using proxy = createServer((near) => {
+    const far = connect(Number(new URL(listener.address).port), '127.0.0.1');
+    far.on('error', ({ code }: NodeJS.ErrnoException) => ending.resolve(code)).on('end', () => ending.resolve('end'));
+    far.on('close', () => near.destroy());
+    near.on('error', () => far.destroy());
+    near.pipe(far).pipe(near);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const link = transport.dial(`tcp://127.0.0.1:${(proxy.address() as AddressInfo).port}`, {
+    onBatch: () => {},
+    onUp: () => link.send(new Uint8Array(32)),
+  });
+  const code = await ending.promise;
+  link.close();
+  assert.equal(code, 'ECONNRESET');
 });
