@@ -53,7 +53,8 @@ test('an invalid answer is logged, and its issues are hidden from the caller', a
     assert.doesNotMatch(error.message, /secret/);
     assert.match(errors.pop()!.message, new RegExp(`${service.name}: body: secret is wrong`));
   }
-  await assert.rejects(done(client.request(shop.slow)), /body schema of slow must be synchronous/);
+  await assert.rejects(done(client.request(shop.slow)), { code: 'BODY_INVALID' });
+  assert.match(errors.pop()!.message, /body schema of slow must be synchronous/);
 });
 
 test("a caller waits for the whole deadline, and for a command's maxWait too", async (t) => {
