@@ -46,6 +46,11 @@ export class LeaseLog {
     this.wipes++;
   }
 
+  /** Makes each node reload the leases when it next writes or reconnects, as if it may have missed changes. */
+  loseWatches(): void {
+    this.wipes++;
+  }
+
   /** Whether a node that has held a lease is connected. */
   get hasMembers(): boolean {
     return [...this.readers.values()].some(({ isConnected, hasWritten }) => isConnected && hasWritten);

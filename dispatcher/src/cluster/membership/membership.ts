@@ -5,7 +5,7 @@ import { FormerNodes } from './former-nodes.js';
 import { HistoryId } from './history-id.js';
 import { KnownNodes } from './known-nodes.js';
 import { OwnLease, type SelfDescription } from './own-lease.js';
-import { type Candidate, isSameMember, OwnerTable } from './owner-table.js';
+import { type Candidate, isSameMember, OwnerTable, WHOLE_SHARE } from './owner-table.js';
 import { PastOwners } from './past-owners.js';
 import { Term } from './term.js';
 
@@ -332,8 +332,17 @@ export class Membership implements LeaseEvents, TimerOwner {
     if (!this.complete || !this.connected || this.pending || this.displaced) return;
     if (this.own.incarnation !== '' || this.now() < this.joinsAfter) return;
     const { random } = this.options.context;
-    const isAlone = ![...this.nodes.others()].some(({ share }) => share > 0);
-    this.own.begin(hexText(random.bytes(8)), isAlone);
+    this.own.begin(hexText(random.bytes(8)), this.firstShare());
+  }
+
+  /**
+   * A node whose lease is still in the store, as after a reload of the leases, keeps its share. A ramp-up would move its
+   * streams away and back, and restart their handlers each time.
+   */
+  private firstShare(): number {
+    if (![...this.nodes.others()].some(({ share }) => share > 0)) return WHOLE_SHARE;
+    const lease = this.nodes.get(this.options.cluster.node)?.lease;
+    return lease !== undefined && this.own.isWrittenHere(lease) ? Math.max(1, lease.share) : 1;
   }
 
   onComplete(hasLostLeases = false): void {

@@ -62,13 +62,10 @@ export class OwnLease {
     private readonly progress: () => NodeProgress,
   ) {}
 
-  /**
-   * Requests a new lease in order to join the cluster. If `alone` is true, no other node is active and this node skips
-   * the gradual ramp-up of its streams.
-   */
-  begin(incarnation: string, alone: boolean): void {
+  /** Requests a new lease in order to join the cluster, with the share from which this node ramps up. */
+  begin(incarnation: string, share: number): void {
     this.incarnation = incarnation;
-    this.share = alone ? WHOLE_SHARE : 1;
+    this.share = share;
     this.begunAt = this.now();
     this.nextStep = this.begunAt + SHARE_STEP_MS;
     this.write();
