@@ -1,8 +1,7 @@
-import { bodyStart, keyBytes, OFFSET, paramsKey, singleMessage, Type } from '@trunkline/proto/internal';
-import { hashOf } from '../core/hash.js';
 import { type Destination, lackMemory, type MemoryBudget } from '../memory/budget.js';
 import type { Confirm, PublishRefusal, Queue, QueueName, Queues } from '../queues/index.js';
 import type { RecordDefinition, ServiceDefinition } from '../routing/service.js';
+import { isMarker, RecordingWriters } from './recording-markers.js';
 
 /** Called with the destination queues of a response. Returns false if the response must not be published. */
 type Admits = (queues: readonly Destination[]) => boolean;
@@ -35,23 +34,11 @@ export interface StoreEvents {
   done(): void;
 }
 
-/** Maximum number of streams whose start is remembered. Beyond it, every start counts as a loss. */
-const MAX_STARTED = 100_000;
-
 const NO_MEMORY: PublishRefusal = {
   code: 'LIMIT_EXCEEDED',
   message: 'the recording queue lacks memory during the memory alarm',
   retryable: true,
 };
-
-/** Stands for a loss among the responses on their way to the target. A marker is never stored as a message. */
-export const lossMarker = (code: number): Uint8Array => singleMessage({ type: Type.GAP, code });
-
-/** Precedes the first response of a recorded stream at its owner. It is a loss unless the recording is new. */
-export const startMarker = (code: number, key: string): Uint8Array =>
-  singleMessage({ type: Type.GAP, code }, keyBytes(key));
-
-export const isMarker = (message: Uint8Array): boolean => message[OFFSET.type] === Type.GAP;
 
 const addGap = (queue: Queue): void => queue.ensureGaps().add();
 
@@ -60,8 +47,7 @@ export class RecordingTargets {
   exchanges: ExchangePort | undefined = undefined;
   /** Number of messages that the queues have neither stored nor refused yet. */
   unconfirmed = 0;
-  /** The hashed keys of the recorded streams that have had a response. */
-  private readonly started = new Set<number>();
+  private readonly writers = new RecordingWriters();
   private readonly resumed = new WeakSet<Queue>();
 
   constructor(
@@ -108,11 +94,9 @@ export class RecordingTargets {
   }
 
   private mark(record: RecordDefinition, marker: Uint8Array): void {
-    const key = paramsKey(marker.subarray(bodyStart(marker, 0)));
-    const hash = hashOf(key);
-    const isLoss = key === '' || this.started.has(hash) || this.started.size >= MAX_STARTED;
-    if (!isLoss) this.started.add(hash);
-    for (const queue of this.queuesOf(record)) if (isLoss || queue.wasRestored) addGap(queue);
+    const place = this.writers.note(marker);
+    if (place === 'continuation') return;
+    for (const queue of this.queuesOf(record)) if (place === 'loss' || queue.wasRestored) addGap(queue);
   }
 
   store({ record, messages, isPushed }: RecordedRun, events: StoreEvents): void {

@@ -20,9 +20,9 @@ async function start(service: object, options: object = {}) {
     return process;
   };
   const lines: string[] = [];
-  const read = async () => {
+  const read = async (node = 'd') => {
     const consumer = system
-      .client('d')
+      .client(node)
       .client.consume(2, { group: 'g' }, (message) => void lines.push(message.text().trim()));
     consumer.on('gap', () => lines.push('gap'));
     await system.wait(SETTLED);
@@ -53,6 +53,43 @@ for (const end of ['crashes', 'stops']) {
     assert.equal(await read(), '1 2 gap 7 8');
   });
 }
+
+test('the buffers of two nodes for an absent home have a gap wherever they meet', async () => {
+  const { system, runs, serve, read } = await start(recorded);
+  await system.stop('d');
+  const first = await serve('b', '1');
+  await system.stop('a');
+  await system.wait(SETTLED);
+  // This loss waits at b, and reaches the home before the responses of c.
+  runs.at(-1)!.respond('2');
+  runs.at(-1)!.gap();
+  await system.wait(100);
+  first.kill();
+  await system.wait(3 * SETTLED);
+  const second = await serve('c');
+  for (const text of ['5', '6']) runs.at(-1)!.respond(text);
+  await system.wait(100);
+  second.kill();
+  await system.wait(3 * SETTLED);
+  await serve('b', '9');
+  await system.start('a');
+  await system.wait(2 * SETTLED);
+  assert.equal(await read('c'), '2 gap 5 6 gap 9');
+});
+
+test('streams that different nodes record into one queue leave no gap between their responses', async () => {
+  const params = [1, 2, 3, 4, 5, 6].map((id) => ({ id }));
+  const { system, runs, read } = await start({ code: 1, record: { queue: 2, params } });
+  system.provide([...'abcd'], 1, (run) => void runs.push(run));
+  await system.wait(3 * SETTLED);
+  for (const text of ['first', 'x', 'x']) {
+    for (const run of runs) {
+      run.respond(text);
+      await system.wait(100);
+    }
+  }
+  assert.match(await read(), /first( x){12}$/);
+});
 
 test('the home stores a gap for the responses that its full queue refuses', async () => {
   const { serve, read } = await start(recorded, { maxMessages: 2 });

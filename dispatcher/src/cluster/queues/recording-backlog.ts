@@ -13,6 +13,8 @@ export interface RecordedBatch {
   readonly params: string;
   readonly record: RecordDefinition;
   readonly messages: readonly Uint8Array[];
+  /** The marker that is sent before the messages, if any. */
+  readonly writer: Uint8Array | undefined;
   /** Whether the batch holds tombstones that this node has derived from a stream of another owner. */
   readonly isDerived: boolean;
   /** Whether the batch holds a marker. It is never given up, because a late gap is better than none. */
@@ -38,6 +40,9 @@ export interface BacklogEvents {
  * - `probing`: only the oldest are sent, so that no other can overtake it at a home that is still opening.
  */
 type State = 'flowing' | 'stalled' | 'probing';
+
+export const messagesOf = ({ writer, messages }: RecordedBatch): readonly Uint8Array[] =>
+  writer === undefined ? messages : [writer, ...messages];
 
 const sizeOf = ({ messages }: RecordedBatch): number =>
   messages.reduce((sum, { length }) => sum + length + RESPONSE_OVERHEAD, 0);

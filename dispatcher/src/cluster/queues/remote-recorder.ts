@@ -13,7 +13,13 @@ import {
 import { sleep } from '../../core/waiting.js';
 import type { PublishRefusal } from '../../queues/index.js';
 import type { RecordDefinition } from '../../routing/service.js';
-import type { LossReason, RecordedPost, Recording, RemoteRecording } from '../../streams/recorder.js';
+import type {
+  LossReason,
+  RecordedPost,
+  RecordedResponses,
+  Recording,
+  RemoteRecording,
+} from '../../streams/recorder.js';
 import type { RecordedRun } from '../../streams/recording-targets.js';
 import type { Stream } from '../../streams/stream.js';
 import type { ClusterHost } from '../cluster-node.js';
@@ -22,7 +28,7 @@ import type { Lease, RecordingBarrier } from '../ports.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
-import { type BacklogEvents, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import { type BacklogEvents, messagesOf, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
 import { RecordingCatchUp } from './recording-catch-up.js';
 import { RecordingOrder } from './recording-order.js';
 
@@ -96,6 +102,10 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     return record.queue === undefined ? homes.main : homes.of(record.queue);
   }
 
+  get self(): string {
+    return this.router.self;
+  }
+
   private targetOf({ queue }: RecordDefinition): Target {
     const name = this.host.homes().assigned(queue) ?? this.router.self;
     return this.targets.get(name) ?? this.addTarget(name);
@@ -149,10 +159,10 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
 
   // ---- Storing ----
 
-  store(stream: Stream, record: RecordDefinition, messages: readonly Uint8Array[], release: () => void): void {
+  store(stream: Stream, record: RecordDefinition, { messages, writer, release }: RecordedResponses): void {
     const { code, params, firstUpstream } = stream;
     const isDerived = this.router.isRemote(firstUpstream?.provider);
-    this.add({ ...this.newBatch(code, record, messages), params, isDerived, release });
+    this.add({ ...this.newBatch(code, record, messages), params, writer, isDerived, release });
   }
 
   post({ code, params }: Stream, record: RecordDefinition, message: Uint8Array, post: RecordedPost): void {
@@ -174,6 +184,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
       params: '',
       record,
       messages,
+      writer: undefined,
       isDerived: false,
       isMarker: false,
       post: undefined,
@@ -217,7 +228,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
 
   private async deliver(batches: readonly RecordedBatch[]): Promise<boolean> {
     const { code, record } = batches[0]!;
-    const messages = batches.flatMap((batch) => batch.messages);
+    const messages = batches.flatMap(messagesOf);
     const home = this.homeOf(record);
     let refusals: Refusals | undefined;
     try {
@@ -233,9 +244,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     if (refusals === undefined) return false;
     const refused = new Map(refusals);
     let index = 0;
-    for (const { post, messages } of batches) {
+    for (const { post, messages, writer } of batches) {
       post?.settle(refused.get(index));
-      index += messages.length;
+      index += messages.length + (writer === undefined ? 0 : 1);
     }
     return true;
   }
