@@ -67,7 +67,7 @@ export interface Subscriber extends Recipient {
   /** Removes a request. Returns true if the subscriber has other requests. */
   removeRequest(request: number): boolean;
   /** Handles a REQUEST whose ID is already in use. Returns false if the REQUEST names a different stream. */
-  repeat(request: number, code: number, params: string): boolean;
+  repeat(request: number, code: number, params: string, removals?: boolean): boolean;
   /** Removes the subscriber from its stream. */
   leave(): void;
   /** Keeps counting missed responses after the session was lost. Returns false if no counting is needed. */

@@ -3,6 +3,7 @@ import type { payload } from '@trunkline/proto/internal';
 import { announceReplaced } from '../../streams/delivery/skipping.js';
 import {
   beginRun,
+  missEarlierRows,
   reportOwnLoss,
   reportUnknownGap,
   retainsState,
@@ -31,7 +32,7 @@ export function joinUpstream(stream: Stream, { answer, partial, table }: Accepta
   if (origin !== undefined) stream.service.relayedRuns.joined(stream, origin);
   if (!partial) return;
   stream.ensureContinuity().hasJoinedLate = true;
-  if (stream.isTable && !table) history!.markIncomplete(stream.sequence);
+  if (stream.isTable && !table) missEarlierRows(stream);
 }
 
 const relaysChanges = (stream: Stream): boolean => retainsState(stream) && stream.completeness?.relaysChanges === true;
@@ -55,10 +56,10 @@ export function rejoinUpstream(stream: Stream, { answer, partial, table }: Accep
   }
   if (partial) stream.ensureContinuity().hasJoinedLate = true;
   if (partial && how === 'continued') announceReplaced(stream);
-  // An upstream dispatcher that retains only the last response reports no gap for the responses that it has replaced.
-  if (how === 'continued' && partial && stream.isTable && !table) {
-    history!.markIncomplete(stream.sequence);
-    reportUnknownGap(stream);
+  if (partial && stream.isTable && !table) {
+    missEarlierRows(stream);
+    // An upstream dispatcher that retains only the last response reports no gap for the responses that it has replaced.
+    if (how === 'continued') reportUnknownGap(stream);
   }
   // The snapshot of another stream does not say which of the retained keys are gone.
   const isOutdated = how !== 'continued' && (partial || (hasBegun && stream.isTable && table));

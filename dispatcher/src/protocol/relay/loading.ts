@@ -25,6 +25,16 @@ export function snapshotLoaded({ upstream, isLoadedBySnapshot }: RelayRequest): 
   if (isLoadedBySnapshot) streamOf(upstream).completeness?.report(upstream, LoadPhase.COMPLETE);
 }
 
+/**
+ * Ends the load of a table whose lost rows the upstream dispatcher could not send again. The marker may be lost too, and
+ * would not complete the table. Other dispatchers learn that their copy is incomplete only once the load has ended.
+ */
+export function abandonLoad({ upstream, takesLoad }: RelayRequest): void {
+  const { completeness, history, isTable } = streamOf(upstream);
+  if (!takesLoad && isTable && history!.isIncomplete && completeness!.awaits(upstream))
+    completeness!.report(upstream, LoadPhase.COMPLETE);
+}
+
 export function followLoad(request: RelayRequest, phase: number, obstacle = ''): void {
   if (!request.takesLoad || phase === LoadPhase.RETURNED || phase > LoadPhase.ASSUMED) return;
   request.isLoading = phase === LoadPhase.LOADING;

@@ -18,6 +18,7 @@ import { isTombstone } from '../../streams/retained/tombstones.js';
 import { reportUnknownGap, servesEvents } from '../../streams/status/continuity.js';
 import { streamOf } from '../../streams/status/upstream-events.js';
 import type { Stream } from '../../streams/stream.js';
+import { abandonLoad } from './loading.js';
 import type { RelayRequest } from './relay-request.js';
 
 /** Time between a loss and the repeated request, in ms. It limits the snapshots that an overloaded link must carry. */
@@ -72,6 +73,7 @@ export class Resyncs implements TimerOwner {
   end(request: RelayRequest, resync: Resync): void {
     resync.apply();
     request.hasKeptRows = resync.hasKeptRows;
+    abandonLoad(request);
     streamOf(request.upstream).completeness?.review();
     this.stop(request);
     this.schedule(request);
