@@ -163,3 +163,17 @@ async def test_a_call_fails_if_a_role_filter_hides_its_last_response(start_dispa
         assert (await client.request(PLAIN, {"tags": ["secret", "result"]})).text() == "result"
         with pytest.raises(TrunklineError, match="FORBIDDEN"):
             await client.request(PLAIN, {"tags": ["progress", "secret"]})
+
+
+@in_loop
+async def test_an_empty_tombstone_does_not_count_as_a_response_before_a_hidden_one(start_dispatcher):
+    roles = {"user": {"subscribe": "all", "provide": "all", "filter": 'key != "secret"'}}
+    async with trunkline.connect(start_dispatcher(access={"roles": roles, "anonymous": "user"}).address) as client:
+
+        @client.provide(PLAIN)
+        async def answer():
+            yield Response(key="earlier", removed=True)
+            yield Response("result", key="secret")
+
+        with pytest.raises(TrunklineError, match="COMPLETED"):
+            await client.request(PLAIN)

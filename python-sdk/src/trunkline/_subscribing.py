@@ -358,6 +358,11 @@ class Stream(Reader):
         self._set_status("disconnected", reason)
 
 
+def _is_empty_tombstone(message: Message) -> bool:
+    """Dispatchers create empty tombstones, so one is the result only if there is nothing else, not even hidden."""
+    return message.removed and not message.body and not message.final
+
+
 def check_execution(execution: object) -> str:
     key = check_text("execution", execution)
     length = len(key.encode("utf-16-le")) // 2
@@ -433,8 +438,7 @@ class Call(Stream):
             while self.ready:
                 event = self.ready.popleft()
                 if isinstance(event, Message):
-                    # Dispatchers create empty tombstones, so one is the result only if there is nothing else.
-                    if event.removed and not event.body and not event.final and (last or doubt):
+                    if _is_empty_tombstone(event) and (last or doubt):
                         continue
                     # The return handler `latest` can deliver an older response after a newer one.
                     if last is None or doubt is not None or event.sequence > last.sequence:
@@ -447,7 +451,7 @@ class Call(Stream):
             return None
         if doubt is not None:
             raise incomplete_answer(doubt.reason)
-        if last is None:
+        if last is None or (self._is_result_hidden and _is_empty_tombstone(last)):
             raise TrunklineError._of_call("COMPLETED", f"service {self.code} ended the stream without a response")
         if self._is_result_hidden:
             raise TrunklineError._of_call(

@@ -187,6 +187,25 @@ test('request fails if a role filter hides the final response', async (t) => {
   assert.equal(failure(await site.post('/services/20/request', '')), '403 FORBIDDEN');
 });
 
+test('the tombstone of an earlier run does not count as a response before a hidden one', async (t) => {
+  const roles = { feed: { subscribe: 'all', provide: 'all', filter: 'key != "secret"' } };
+  const service = { code: 20, keep: 'lastPerKey', cache: '1m', deadline: '1h', retry: { initialDelay: '1ms' } };
+  const site = await Site.start(t, [service], { access: { roles, anonymous: 'feed', tokens: [namedToken('feed')] } });
+  let runs = 0;
+  site.provider.provide(20, (subscription) => {
+    const isFirst = ++runs === 1;
+    subscription.respond('row', { key: isFirst ? 'earlier' : 'secret' });
+    subscription.end(isFirst ? { code: 'REFUSED', retryable: true } : {});
+  });
+  const client = await site.client();
+  const first = client.subscribe(20, {}, () => {});
+  first.on('error', () => {});
+  await until(() => first.state === 'ended', 'the second run has ended');
+  const { status } = await site.post('/services/20/request', '');
+  const code = await client.request(20).catch((error) => error.code);
+  assert.deepEqual([status, code, runs], [204, 'COMPLETED', 2]);
+});
+
 test('a request does not join a call that has timed out for another', async (t) => {
   const site = await Site.start(t, [{ code: 20 }]);
   let calls = 0;
