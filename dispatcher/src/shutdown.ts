@@ -77,7 +77,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   const isForwarding = () => pushes.isBusy || unsentBytes() > 0;
   const awaitsNodes = () =>
     modules.recorder.isBusy || modules.pushes.router?.isBusy === true || isForwarding() || queueMessages.awaitsHome;
-  const inFlight = () => hasJobs() || (core.now() < callsUntil && awaitsNodes());
+  const inFlight = () => hasJobs() || (core.now() < callsUntil && (awaitsNodes() || clustering.isClaiming));
   const working = () => {
     const providers = providersOfCalls(peers.values(), core.now() < callsUntil ? undefined : core.now() - limit);
     if (core.now() < callsUntil) for (const provider of providersOfRuns(peers.values())) providers.add(provider);

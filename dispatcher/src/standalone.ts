@@ -9,6 +9,7 @@ export const standalone: Cluster = {
   listen: [],
   isMember: true,
   isDisplaced: false,
+  isClaiming: false,
   open() {},
   leave: () => undefined,
   async close() {},

@@ -16,6 +16,7 @@ import type { QueueHomes } from '../routing/queue-homes.js';
 import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
 import type { Cluster } from './cluster.js';
+import { CommandKeys } from './commands/command-keys.js';
 import { isNode, NodeCredentials } from './node-credentials.js';
 import { NodeServices } from './node-services.js';
 import type { ClusterOptions } from './ports.js';
@@ -64,6 +65,7 @@ export class ClusterNode implements Cluster {
   private readonly credentials: NodeCredentials;
   private readonly recordings: RemoteRecorder;
   private readonly stranded: StrandedClients;
+  private readonly commandKeys: CommandKeys;
   /** Undefined unless `cluster.home` is a list. */
   private readonly movingHome: MovingHome | undefined = undefined;
 
@@ -113,6 +115,8 @@ export class ClusterNode implements Cluster {
     this.router.recordings = this.recordings;
     const rows = new InheritedRows(registry, this.services.calls);
     this.router.stateAssumed = (stream) => void rows.offer(stream);
+    this.commandKeys = new CommandKeys(core, registry, this.services.calls, options);
+    registry.commands.clusterKeys = this.commandKeys;
   }
 
   get isMember(): boolean {
@@ -122,6 +126,10 @@ export class ClusterNode implements Cluster {
 
   get isDisplaced(): boolean {
     return this.router.membership.displaced;
+  }
+
+  get isClaiming(): boolean {
+    return this.commandKeys.isBusy;
   }
 
   turnsAway({ session }: Peer): boolean {
@@ -143,6 +151,7 @@ export class ClusterNode implements Cluster {
     this.movingHome?.onTimer();
     this.stranded.onTimer();
     this.recordings.onTimer();
+    this.commandKeys.openIfNeeded();
   }
 
   async leave(): Promise<void> {
@@ -168,6 +177,7 @@ export class ClusterNode implements Cluster {
     this.movingHome?.stop();
     this.stranded.stop();
     this.recordings.close();
+    this.commandKeys.close();
     this.services.calls.close();
     this.queues.close();
     return this.router.close();
@@ -183,6 +193,7 @@ export class ClusterNode implements Cluster {
     const homes = this.host.homes();
     if (homes.movesFrom(before)) this.queues.homesChanged();
     this.router.tableChanged(homes.text);
+    this.commandKeys.openIfNeeded();
   }
 
   authenticate({ token }: payload.Hello): Principal | undefined {

@@ -25,6 +25,8 @@ export interface Cluster {
   readonly isMember: boolean;
   /** Whether another process has taken this node's name. A displaced node serves only the admin views. */
   readonly isDisplaced: boolean;
+  /** Whether the claims of command keys are being written or released. */
+  readonly isClaiming: boolean;
 
   /** Joins the cluster. Called once the dispatcher is listening. */
   open(): void;

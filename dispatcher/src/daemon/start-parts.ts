@@ -215,16 +215,22 @@ function reportReady(http: HttpServer, amqp: AmqpEndpoint | undefined): Part {
 /**
  * Loads the cluster code and connects to NATS if a cluster is configured. On a node that is listed in `cluster.home`, also
  * opens the copy of the replicated queues.
- * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed, or an error of the store.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed or a permission is missing, or an error of the store.
  */
 async function openNodes(
-  { cluster, dataDirectory }: Configuration,
+  { cluster, dataDirectory, services }: Configuration,
   transport: Transport,
   log: Log,
 ): Promise<ClusterRuntime | undefined> {
   if (cluster === undefined) return undefined;
   const { openCluster } = await import('../cluster/nats/index.js');
   const runtime = await openCluster(cluster, transport, log);
+  if (services.some(({ kind }) => kind === 'command')) {
+    await runtime.checkClaims().catch(async (error: unknown) => {
+      await runtime.close();
+      throw error;
+    });
+  }
   if (dataDirectory === undefined) return runtime;
   if (cluster.homes?.includes(cluster.node) !== true) {
     const checkDeparture = async (position: Uint8Array) =>

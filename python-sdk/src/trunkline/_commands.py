@@ -36,6 +36,7 @@ class Command(Reader):
             call=True,
             command=True,
             execution=str(uuid.uuid4()) if key is None else check_execution(key),
+            generated_key=key is None,
         )
         self._trace = trace_fields(trace)
         # What the dispatcher has reported. In contrast, `failure` is an error of the client.

@@ -94,6 +94,7 @@ class Request(Payload):
     refetch: bool = False
     stream: bytes = b""
     reports_ends: bool = False
+    generated_key: bool = False
 
 
 @dataclass

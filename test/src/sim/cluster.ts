@@ -185,6 +185,7 @@ export class ClusterSimulation {
         node: name,
         version: '1',
         members,
+        claims: members.claims,
         listen: [],
         addresses: [address],
         lease: LEASE,

@@ -1,5 +1,6 @@
 import type { Lease, LeaseEvents, LeaseStore } from '../../../dispatcher/dist/cluster/ports.js';
 import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
+import { ClaimTable, SimClaimStore } from './claim-table.js';
 
 /** Timeout for a lease write, in milliseconds. */
 const WRITE_TIMEOUT = 300;
@@ -15,6 +16,8 @@ interface Entry {
 /** A simulated lease store: one ordered log of changes that reaches each node with a delay. */
 export class LeaseLog {
   readonly entries: Entry[] = [];
+  /** The claims of command keys, which nodes reach over the same connection. */
+  readonly claims = new ClaimTable(() => this.world.now);
   /** Number of times that the store was wiped. */
   wipes = 0;
   private readonly readers = new Map<string, SimLeaseStore>();
@@ -29,6 +32,10 @@ export class LeaseLog {
     const members = new SimLeaseStore(this, node, process);
     this.readers.set(node, members);
     return members;
+  }
+
+  connectionOf(node: string): SimLeaseStore {
+    return this.readers.get(node)!;
   }
 
   /** Disconnects a node from the lease store until the connection is restored. The node detects the disconnect. */
@@ -93,6 +100,7 @@ export class LeaseLog {
 
 /** One node's connection to the simulated lease store. */
 export class SimLeaseStore implements LeaseStore {
+  readonly claims: SimClaimStore;
   vanished = false;
   private events: LeaseEvents | undefined = undefined;
   isCut = false;
@@ -109,7 +117,10 @@ export class SimLeaseStore implements LeaseStore {
     private readonly log: LeaseLog,
     private readonly node: string,
     private readonly process: SimProcess,
-  ) {}
+  ) {
+    const link = { isConnected: () => this.isConnected, wait: () => log.wait() };
+    this.claims = new SimClaimStore(log.claims, log.world, process, link);
+  }
 
   get isConnected(): boolean {
     return this.process.alive && !this.isCut && !this.closed;

@@ -57,6 +57,7 @@ export class ScriptedCluster {
       node,
       version: '1',
       members,
+      claims: members.claims,
       listen: detours,
       addresses: [addressOf(node), ...detours],
       ...times,

@@ -98,7 +98,7 @@ export class Tiers {
       log,
       date: () => DATE + world.now,
       ...(credentials && { credentials }),
-      ...(members && { joinCluster, cluster: { ...node, members, alone: 'stop' as const } }),
+      ...(members && { joinCluster, cluster: { ...node, members, claims: members.claims, alone: 'stop' as const } }),
     });
     dispatcher.start().catch((error) => world.fail(error));
     return { process, dispatcher, isRestarting: false };

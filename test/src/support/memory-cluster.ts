@@ -6,6 +6,7 @@ import type { Lease, LeaseEvents, LeaseStore } from '../../../dispatcher/dist/cl
 import type { ReloadReport } from '../../../dispatcher/dist/dispatcher.js';
 import { joinCluster } from '../../../dispatcher/dist/join-cluster.js';
 import type { Peer } from '../../../dispatcher/dist/peers/peer.js';
+import { ClaimTable } from '../sim/claim-table.js';
 import { ADDRESS, configure, MemoryDispatcher, NODE_SCHEME, noHandlers, type nothing } from './memory-dispatcher.js';
 import { type MemoryLink, MemoryNetwork, type MemoryRuntime } from './memory-link.js';
 
@@ -28,6 +29,7 @@ class Leases {
   private readonly leases = new Map<string, { revision: number; lease: Lease }>();
   private readonly readers = new Set<LeaseEvents>();
   private revision = 0;
+  readonly claims = new ClaimTable(() => this.runtime.clock.now());
 
   constructor(private readonly runtime: MemoryRuntime) {}
 
@@ -115,7 +117,8 @@ export class MemoryCluster extends MemoryDispatcher {
   private async join(node: NodeName, leases: Leases, transport: Transport): Promise<Dispatcher> {
     const addresses = [NODE_SCHEME + node];
     const times = { lease: LEASE_MS, grace: LEASE_MS / 10, alone: 'keep' } as const;
-    const cluster = { node, version: '1', members: leases.connect(), listen: addresses, addresses, ...times };
+    const stores = { members: leases.connect(), claims: leases.claims.connect() };
+    const cluster = { node, version: '1', ...stores, listen: addresses, addresses, ...times };
     const options = this.options(configurationOf(node, this.configuration));
     const dispatcher = new Dispatcher({ ...options, transport, cluster, joinCluster });
     await dispatcher.start();

@@ -30,9 +30,9 @@ export class NatsServer implements AsyncDisposable {
    * @param more Additional lines for the server's configuration file.
    * @param domain The server's JetStream domain.
    */
-  static async start(more = '', port?: number, host = HERE, domain?: string): Promise<NatsServer> {
+  static async start(more = '', port?: number, host = HERE, domain?: string, storage = '100MB'): Promise<NatsServer> {
     const server = new NatsServer(port ?? (await freePort()), host);
-    const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: 100MB${domain === undefined ? '' : `, domain: ${domain}`} }`;
+    const store = `jetstream { store_dir: "${join(server.folder, 'store')}", max_file_store: ${storage}${domain === undefined ? '' : `, domain: ${domain}`} }`;
     writeFileSync(server.file, `listen: "${host.ip}:${server.port}"\n${store}\n${more}\n`);
     try {
       await server.start();

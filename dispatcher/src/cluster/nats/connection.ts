@@ -100,6 +100,10 @@ export class NatsConnection {
     return this.options.lease ?? DEFAULT_LEASE_MS;
   }
 
+  get serverCount(): number {
+    return this.options.servers.length;
+  }
+
   /** The distinct failures to connect since the connection was last up, each as `server: cause`. */
   get failures(): string[] {
     return [...this.failedAttempts];

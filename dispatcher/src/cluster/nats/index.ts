@@ -2,6 +2,7 @@ import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trun
 import type { ClusterDefinition } from '../../routing/configuration.js';
 import { buildCommit, dispatcherVersion } from '../../version.js';
 import type { ClusterOptions } from '../ports.js';
+import { NatsClaimStore } from './claim-store.js';
 import { NatsConnection } from './connection.js';
 import { NatsLeaseStore } from './lease-store.js';
 import { PartitionCheck } from './partition-check.js';
@@ -12,6 +13,11 @@ export interface ClusterRuntime {
   readonly options: ClusterOptions;
   /** The dispatcher's transport, extended with `nats:` node addresses. */
   readonly transport: Transport;
+  /**
+   * Opens the bucket of command keys. Resolves after the first attempt, even if NATS is unavailable.
+   * @throws TrunklineError CONFIG_INVALID if NATS denies a permission.
+   */
+  checkClaims(): Promise<void>;
   /** Closes the NATS connections. Call after the dispatcher has stopped. */
   close(): Promise<void>;
 }
@@ -29,6 +35,8 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
   const data = connect('data');
   const partitions = new PartitionCheck(leases, data);
   const nodes = new NatsTransport(data, { log });
+  // The claims in flight are few and small, and a command must not wait behind responses either.
+  const claims = new NatsClaimStore(leases, definition, log);
   const here = `${NATS}${node}`;
   return {
     options: {
@@ -36,6 +44,7 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
       version: dispatcherVersion,
       commit: buildCommit,
       members: new NatsLeaseStore(leases, definition, log, (isDisplaced) => data.mute(isDisplaced)),
+      claims,
       listen: [here],
       addresses: address === undefined ? [here] : [address, here],
       lease,
@@ -44,7 +53,9 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
       maxLinkDelay: definition.maxLinkDelay,
     },
     transport: combineTransports(nodes, others),
+    checkClaims: () => claims.check(),
     close: async () => {
+      claims.close();
       nodes.close();
       partitions.close();
       await Promise.all([leases.close(), data.close()]);

@@ -11,9 +11,10 @@ import {
 } from '../../sources/records.js';
 import { readLease, writeLease } from '../membership/lease-codec.js';
 import type { Lease, LeaseEvents, LeaseStore } from '../ports.js';
+import type { BucketReplicas } from './bucket.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
-import { type BucketReplicas, LEASE_KEY, LeaseBucket, RECORD_KEY } from './lease-bucket.js';
+import { LEASE_KEY, LeaseBucket, RECORD_KEY } from './lease-bucket.js';
 import { Presence } from './presence.js';
 import { RecordAges } from './record-ages.js';
 import { VersionGate } from './version-gate.js';

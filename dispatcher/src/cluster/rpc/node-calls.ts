@@ -25,6 +25,7 @@ const callCodes = {
   rows: 7,
   queueName: 8,
   pushPerUser: 9,
+  outcome: 10,
 } as const;
 export type CallKind = keyof typeof callCodes;
 /** The kinds of call with bulk data, and their sessions. All others share one, where they never wait behind these. */
@@ -33,6 +34,7 @@ const bulkSessions: Partial<Record<CallKind, string>> = {
   rows: 'records',
   push: 'pushes',
   pushPerUser: 'pushes',
+  outcome: 'outcomes',
 };
 type CallHandler = (request: Uint8Array) => Promise<Uint8Array>;
 

@@ -9,11 +9,13 @@ import { MAX_KEPT_ANSWER } from './kept-outcomes.js';
 import type { OutcomeKey } from './key-index.js';
 import type { Outcome } from './outcome-list.js';
 import type { Receipt } from './receipts.js';
-import { sendResult } from './replay.js';
+import { replayOutcome, sendResult } from './replay.js';
 
 /** One request for a command, with its resends. The ID consists of the service code, the user and the key. */
 export interface Attempt extends OutcomeKey {
   readonly key: string;
+  /** Whether the SDK has made up the key, so that no other attempt has it. */
+  readonly isKeyGenerated: boolean;
   /** The name of the caller, for admin views. */
   readonly user: string;
   /** The params as sent, because a reload may change their defaults. */
@@ -36,6 +38,11 @@ export const unknownOutcome = (cause: string): Ending => ({
 /** The SDKs send such a command again in their next session. */
 export const STOPPING: Ending = { code: 'SHUTTING_DOWN', message: SHUTDOWN_REASON, retryable: true };
 
+export const OTHER_PARAMS: Ending = {
+  code: 'REQUEST_INVALID',
+  message: 'a command with this key and other params has already been accepted',
+};
+
 export const NOT_FORWARDED =
   'this node has none, and commands are not forwarded to other nodes, so connect a provider to every node';
 
@@ -48,13 +55,16 @@ const TOO_LARGE: Ending = {
 };
 
 /**
- * - waiting: no handler has been called.
+ * - held: in a cluster, its key or that of an earlier command is being claimed.
+ * - following: the key has been claimed for a command at another node, or in an earlier run of this one.
+ * - replayed: it has the outcome of that command.
+ * - waiting: it may start, but no handler has been called.
  * - started: a provider has been sent the command.
  * - interrupted: the same, and responses after the last one have been lost.
  * - answered: its final response has been delivered.
  * - finished: the handler has ended in another way.
  */
-type CommandState = 'waiting' | 'started' | 'interrupted' | 'answered' | 'finished';
+type CommandState = 'held' | 'following' | 'replayed' | 'waiting' | 'started' | 'interrupted' | 'answered' | 'finished';
 
 export class Command implements UpstreamCommand, TimerOwner {
   private state: CommandState = 'waiting';
@@ -77,8 +87,18 @@ export class Command implements UpstreamCommand, TimerOwner {
     return this.attempt.key;
   }
 
+  /** Whether the command has neither started nor got an outcome. */
   get isWaiting(): boolean {
-    return this.state === 'waiting';
+    return this.state === 'waiting' || this.isHeld;
+  }
+
+  /** Whether the command must not be given to a provider yet. */
+  get isHeld(): boolean {
+    return this.state === 'held' || this.state === 'following';
+  }
+
+  get isFollowing(): boolean {
+    return this.state === 'following';
   }
 
   /** Whether the outcome is that of the handler, as opposed to a timeout or a loss. */
@@ -86,9 +106,10 @@ export class Command implements UpstreamCommand, TimerOwner {
     return this.state === 'answered' || this.state === 'finished';
   }
 
-  /** How a command that has ended is counted. */
-  get verdict(): 'completed' | 'failed' | 'not_started' | 'unknown' {
+  /** How a command that has ended is counted. The repetition of another node's command is not. */
+  get verdict(): 'completed' | 'failed' | 'not_started' | 'unknown' | undefined {
     const { ending } = this;
+    if (this.state === 'following' || this.state === 'replayed') return undefined;
     if (this.isWaiting) return 'not_started';
     if (ending === undefined || ending.code === 'OUTCOME_UNKNOWN') return 'unknown';
     return isSuccess(ending) ? 'completed' : 'failed';
@@ -105,15 +126,40 @@ export class Command implements UpstreamCommand, TimerOwner {
     return from === to ? name : `${name} (${code})`;
   }
 
-  /** Chooses a provider, but not before the earlier commands that a bulk task is moving. */
   begin(): void {
     const { stream } = this;
-    const { bulkTasks, context } = stream.core;
-    if (bulkTasks.behind) bulkTasks.after(() => stream.assign());
-    else stream.assign();
+    if (!this.isHeld) this.assign();
     if (!this.isWaiting || stream.isClosed) return;
     this.wait = new Timer(this);
-    context.timers.start(this.wait, this.maxWait);
+    stream.core.context.timers.start(this.wait, this.maxWait);
+  }
+
+  /** Chooses a provider, but not before the earlier commands that a bulk task is moving. */
+  private assign(): void {
+    const { stream } = this;
+    const { bulkTasks } = stream.core;
+    if (bulkTasks.behind) bulkTasks.after(() => stream.assign());
+    else stream.assign();
+  }
+
+  hold(): void {
+    this.state = 'held';
+  }
+
+  follow(): void {
+    this.state = 'following';
+  }
+
+  /** Lets a held command start. */
+  proceed(): void {
+    this.state = 'waiting';
+    this.assign();
+  }
+
+  /** Ends the command with the outcome of the one that it follows. */
+  replay(outcome: Pick<Outcome, 'result' | 'ending'>): void {
+    this.state = 'replayed';
+    replayOutcome(this.stream, outcome);
   }
 
   join(attempt: Attempt): void {
@@ -124,7 +170,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   }
 
   start(): boolean {
-    if (!this.isWaiting) return false;
+    if (this.state !== 'waiting') return false;
     this.state = 'started';
     this.stopWaiting();
     return true;
@@ -139,16 +185,24 @@ export class Command implements UpstreamCommand, TimerOwner {
   }
 
   onTimer(): void {
-    this.stream.end(this.overdue(this.maxWait));
+    const { stream } = this;
+    if (this.isHeld) stream.service.owner.commands.clusterKeys?.timedOut(this);
+    // Like a caller that joins a running command, a follower waits for the outcome.
+    if (this.isWaiting && !this.isFollowing && !stream.isClosed) stream.end(this.overdue(this.maxWait));
   }
 
   /** Explains why the command has not started within `waited` ms. */
   overdue(waited: number): Ending {
     const { core, service, upstreams } = this.stream;
     const name = this.serviceName;
+    if (this.isFollowing) return unknownOutcome(`the node that has its key has not answered within ${waited} ms`);
     if (core.isDraining) return STOPPING;
     const [upstream] = upstreams;
     const start = `the command has not started within ${waited} ms, and will not run`;
+    if (this.isHeld) {
+      const message = `${start}: NATS has not stored its key, or that of an earlier command`;
+      return { code: 'DISCONNECTED', message, retryable: true };
+    }
     if (upstream === undefined) {
       const cause = service.owner.placement === undefined ? '' : `: ${NOT_FORWARDED}`;
       return { code: 'NOT_PROVIDED', message: `${start}: no provider for service ${name}${cause}`, retryable: true };
@@ -188,15 +242,17 @@ export class Command implements UpstreamCommand, TimerOwner {
 
   /** Returns the ending to report to the callers. */
   ended(ending: Ending): Ending {
-    const isKnown = this.isWaiting ? !this.hasUnaccounted : this.hasFinished;
+    const isKnown = this.isWaiting
+      ? !this.hasUnaccounted && !this.isFollowing
+      : this.hasFinished || this.state === 'replayed';
     this.ending = isKnown || ending.code === 'OUTCOME_UNKNOWN' ? ending : unknownOutcome(ending.message);
     return this.ending;
   }
 
-  /** Returns the outcome to keep, or undefined if the key is free again. */
+  /** Returns the outcome to keep, or undefined if the command has not started here. */
   close(): Outcome | undefined {
     this.stopWaiting();
-    if (this.isWaiting) return undefined;
+    if (this.isWaiting || this.state === 'replayed') return undefined;
     for (const each of this.joined ?? []) each.receipt?.share(each.request);
     const { params, receipt, request } = this.attempt;
     const { ending = unknownOutcome('it was cancelled') } = this;

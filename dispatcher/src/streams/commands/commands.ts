@@ -7,9 +7,9 @@ import { parseProviderName } from '../../routing/relay-name.js';
 import { CommandState } from '../kinds/state.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
-import { type Attempt, Command, isUnaccounted, STOPPING, unknownOutcome } from './command.js';
+import { type Attempt, Command, isUnaccounted, OTHER_PARAMS, STOPPING, unknownOutcome } from './command.js';
 import { KeptOutcomes } from './kept-outcomes.js';
-import { hashOfKey, KeyIndex } from './key-index.js';
+import { hashOfKey, KeyIndex, type OutcomeKey } from './key-index.js';
 import type { Outcome } from './outcome-list.js';
 import { Receipts, scopeOf } from './receipts.js';
 
@@ -47,12 +47,30 @@ function completesTo({ paramsSchema, definition }: Service, given: string, compl
   }
 }
 
+/**
+ * Whether a repeated key has the params of its first command.
+ * @param completed The repetition's params with their defaults.
+ */
+export const hasSameParams = (service: Service, first: string, sent: string, completed: string): boolean =>
+  first === sent || completesTo(service, first, completed);
+
+/** Extends keys to all nodes of a cluster. */
+export interface ClusterKeys {
+  /** Holds a new command if its key must be claimed, or if an earlier command is held. */
+  arrived(command: Command): void;
+  /** Called when a held command has waited for `maxWait`. */
+  timedOut(command: Command): void;
+  /** @param outcome Undefined if the command has not started. */
+  closed(command: Command, outcome: Outcome | undefined): void;
+}
+
 /** The commands of all services. A reload can move a code to another service, and its keys must still be found. */
 export class Commands {
   readonly receipts: Receipts;
   readonly outcomes: KeptOutcomes;
   /** The commands that wait or run. */
   readonly open = new KeyIndex<Command>();
+  clusterKeys: ClusterKeys | undefined = undefined;
 
   constructor(private readonly core: Core) {
     this.receipts = new Receipts(core);
@@ -74,6 +92,7 @@ export class Commands {
       id: `${code}${scope}${key}`,
       hash: hashOfKey(key),
       key,
+      isKeyGenerated: fields.generatedKey === true,
       user: peer.principal.name,
       params,
       receipt,
@@ -82,9 +101,9 @@ export class Commands {
     };
   }
 
-  findOpen(attempt: Attempt): Command | undefined {
-    const command = this.open.get(this.open.slotOf(attempt));
-    return command?.attempt.id === attempt.id ? command : undefined;
+  findOpen(key: OutcomeKey): Command | undefined {
+    const command = this.open.get(this.open.slotOf(key));
+    return command?.attempt.id === key.id ? command : undefined;
   }
 
   /** Whether any user's command may have the key, for a request that is refused before its user is known. */
@@ -111,8 +130,8 @@ export class Commands {
     const known = this.find(attempt);
     if (known !== undefined) {
       const first = (known instanceof Command ? known.attempt : known).params;
-      if (first === attempt.params || completesTo(service, first, params)) return share(known, attempt);
-      throw new TrunklineError('REQUEST_INVALID', 'a command with this key and other params has already been accepted');
+      if (hasSameParams(service, first, attempt.params, params)) return share(known, attempt);
+      throw new TrunklineError(OTHER_PARAMS.code, OTHER_PARAMS.message);
     }
     if (isUnaccounted(attempt))
       throw new TrunklineError(
@@ -137,13 +156,16 @@ export class Commands {
     const command = new Command(stream, attempt);
     stream.stateAs(CommandState).command = command;
     this.open.add(attempt, command);
+    this.clusterKeys?.arrived(command);
     command.begin();
   }
 
   closed(command: Command): void {
     this.open.delete(this.open.slotOf(command.attempt));
-    command.stream.service.totals.commands[command.verdict]++;
+    const { verdict } = command;
+    if (verdict !== undefined) command.stream.service.totals.commands[verdict]++;
     const outcome = command.close();
     if (outcome !== undefined) this.outcomes.add(command.stream.service, command.attempt, outcome);
+    this.clusterKeys?.closed(command, outcome);
   }
 }

@@ -28,7 +28,17 @@ class Holder {
   ) {
     this.process = new SimProcess(world, name, {});
     const members = log.members(name, this.process);
-    const options = { node: name, version: '', members, listen: [], addresses: [], lease: LEASE, grace: GRACE, alone };
+    const options = {
+      node: name,
+      version: '',
+      members,
+      claims: members.claims,
+      listen: [],
+      addresses: [],
+      lease: LEASE,
+      grace: GRACE,
+      alone,
+    };
     this.membership = new Membership({
       cluster: options,
       context: this.process.context,

@@ -17,6 +17,7 @@ import { push } from './push.js';
 import { queueDefaults } from './queue-defaults.js';
 import { quotes } from './quotes.js';
 import { recording } from './recording.js';
+import { retriedCommands } from './retried-commands.js';
 import { sources } from './sources.js';
 import { standby } from './standby.js';
 import { table } from './table.js';
@@ -44,6 +45,7 @@ export const WORKLOADS = [
   lookups,
   charges,
   commands,
+  retriedCommands,
   ordered,
   tenants,
   queueDefaults,

@@ -1,3 +1,5 @@
+import { OwnClaims } from '../../../../dispatcher/dist/cluster/commands/own-claims.js';
+import { StartOrder } from '../../../../dispatcher/dist/cluster/commands/start-order.js';
 import { Command } from '../../../../dispatcher/dist/streams/commands/command.js';
 import { Commands } from '../../../../dispatcher/dist/streams/commands/commands.js';
 import { KeptOutcomes } from '../../../../dispatcher/dist/streams/commands/kept-outcomes.js';
@@ -58,6 +60,13 @@ export const commandCanaries: readonly Canary[] = [
       self.attempt.request % 2 === 0 ? original() : queueMicrotask(original),
     ),
   ),
+  canary('a node ignores the claim of another', ['keys'], () =>
+    patch(OwnClaims, 'acquire', async (_self, original, args) => (await original(...args)) || true),
+  ),
+  canary('a node releases the claim of a command that has run', ['keys'], () =>
+    patch(OwnClaims, 'ended', (_self, original, [claim]) => original(claim, undefined)),
+  ),
+  canary('a command passes one whose key is being claimed', ['order'], () => patch(StartOrder, 'addIfBehind', ignore)),
   canary('a resend that never arrived is unknown', ['known'], () => patch(Receipt, 'accountsFor', () => false)),
   canary('a client ignores an error', ['settled'], () => patch(PendingCommand, 'refused', ignore)),
   canary('outcomes never expire', ['leaks'], () => patch(KeptOutcomes, 'onTimer', ignore)),

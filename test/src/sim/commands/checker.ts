@@ -22,6 +22,7 @@ export interface Order {
   /** Undefined if the SDK generates the key, in which case the order has one attempt. */
   readonly key: string | undefined;
   readonly caller: { readonly hasChangedUser: boolean };
+  readonly attempts: Attempt[];
   readonly runs: Attempt[];
 }
 
@@ -54,12 +55,14 @@ export class Checker implements Tap {
   private readonly evictedAt = new Map<SimProcess, number>();
   /** For each provider and dispatcher, the latest first arrival among the commands that have started. */
   private readonly positions = new Map<SimProcess, Map<SimProcess, number>>();
+  private readonly stoppedNodes = new Set<SimProcess>();
   private arrivals = 0;
   private movesUntil = 0;
 
   constructor(
     private readonly world: SimulatedRuntime,
     private readonly permitsUnknown: boolean,
+    private readonly isCluster: boolean,
   ) {}
 
   count(rule: string): void {
@@ -74,6 +77,10 @@ export class Checker implements Tap {
     this.evictedAt.set(dispatcher, this.world.now);
   }
 
+  stopped(dispatcher: SimProcess): void {
+    if (this.isCluster) this.stoppedNodes.add(dispatcher);
+  }
+
   /** The commands that wait now, or arrive within `ms`, may move to the end of another provider's queue. */
   permitMoves(ms: number): void {
     this.movesUntil = Math.max(this.movesUntil, this.world.now + ms);
@@ -82,6 +89,7 @@ export class Checker implements Tap {
   attempt(order: Order): Attempt {
     const attempt = { id: this.attempts.length, order, arrivals: [] };
     this.attempts.push(attempt);
+    order.attempts.push(attempt);
     this.count('attempts');
     this.world.trace(`attempt ${attempt.id} of ${order.name}`);
     return attempt;
@@ -130,8 +138,8 @@ export class Checker implements Tap {
     const { dispatcher, at } = dispatch!;
     for (const earlier of order.runs) {
       const isEvicted = (this.evictedAt.get(dispatcher) ?? 0) >= Math.min(at, earlier.dispatch!.at);
-      if (earlier.dispatch!.dispatcher !== dispatcher || isEvicted || order.caller.hasChangedUser)
-        this.count('retries that ran again after the loss of their key');
+      const isLost = !this.isCluster && (earlier.dispatch!.dispatcher !== dispatcher || isEvicted);
+      if (isLost || order.caller.hasChangedUser) this.count('retries that ran again after the loss of their key');
       else this.fail('keys', `attempts ${earlier.id} and ${id} have both started, although their key was kept`);
     }
   }
@@ -156,6 +164,8 @@ export class Checker implements Tap {
     if (run === undefined)
       this.fail('answers', `attempt ${id} got "${text}", which no run of ${order.name} has produced`);
     this.count(run === attempt ? 'outcomes of the own run' : 'outcomes of a repeated key');
+    if (this.isCluster && attempt.arrivals.every(({ dispatcher }) => dispatcher !== run?.dispatch?.dispatcher))
+      this.count('outcomes from another node');
   }
 
   failed(attempt: Attempt, error: TrunklineError): void {
@@ -170,7 +180,19 @@ export class Checker implements Tap {
     attempt.isDeclined = retryable || REFUSALS.includes(code);
     if (attempt.isDeclined && order.runs.includes(attempt))
       this.fail('retryable', `attempt ${id} has started, but failed with ${attempt.result}`);
-    if (!retryable && !this.permitsUnknown) this.fail('known', `attempt ${id} has failed with ${attempt.result}`);
+    if (retryable || this.permitsUnknown) return;
+    if (isOutcomeUnknown(error) && this.repeatsAcrossStop(attempt)) this.count('repeated keys whose node has stopped');
+    else this.fail('known', `attempt ${id} has failed with ${attempt.result}`);
+  }
+
+  /** Whether an attempt that has not run repeats one that has run at another node, and one of the two nodes has stopped. */
+  private repeatsAcrossStop(attempt: Attempt): boolean {
+    const own = attempt.arrivals.at(-1)?.dispatcher;
+    if (own === undefined || attempt.dispatch !== undefined) return false;
+    return attempt.order.attempts.some(({ dispatch }) => {
+      const other = dispatch?.dispatcher ?? own;
+      return other !== own && (this.stoppedNodes.has(other) || this.stoppedNodes.has(own));
+    });
   }
 
   private settle(attempt: Attempt, result: string): void {

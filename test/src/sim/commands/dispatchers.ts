@@ -1,10 +1,12 @@
 import { Dispatcher } from '@trunkline/dispatcher';
 import { type Log, silentLog } from '@trunkline/proto/internal';
 import type { CredentialTools } from '../../../../dispatcher/dist/access/access.js';
+import type { CommandKeys } from '../../../../dispatcher/dist/cluster/commands/command-keys.js';
 import { joinCluster } from '../../../../dispatcher/dist/join-cluster.js';
 import { configure } from '../../support/memory-dispatcher.js';
 import { SimProcess } from '../../support/simulated-runtime.js';
 import { accessFor, DATE } from '../access.js';
+import type { SimClaimStore } from '../claim-table.js';
 import { noHandlers } from '../dispatcher-process.js';
 import { limits } from '../scenario.js';
 import { providerAddress } from '../streams/deployment.js';
@@ -30,6 +32,7 @@ export class Host {
   readonly address: string;
   process!: SimProcess;
   dispatcher!: Dispatcher;
+  claims: SimClaimStore | undefined = undefined;
   private isRestarting = false;
 
   constructor(
@@ -67,6 +70,7 @@ export class Host {
       error: (fields, message) => world.fail(new Error(`${name}: ${message}: ${JSON.stringify(fields)}`)),
     };
     const members = leases?.members(name, this.process);
+    this.claims = members?.claims;
     const node = { node: name, version: '1', listen: [], addresses: [this.address], lease: LEASE, grace: 1000 };
     this.dispatcher = new Dispatcher({
       context: this.process.context,
@@ -76,7 +80,7 @@ export class Host {
       log,
       date: () => DATE + world.now,
       credentials,
-      ...(members && { joinCluster, cluster: { ...node, members, alone: 'stop' as const } }),
+      ...(members && { joinCluster, cluster: { ...node, members, claims: members.claims, alone: 'stop' as const } }),
     });
     this.dispatcher.start().catch((error) => world.fail(error));
   }
@@ -85,6 +89,7 @@ export class Host {
     const { process, dispatcher, sim } = this;
     if (this.isRestarting) return;
     this.isRestarting = true;
+    sim.checker.stopped(process);
     sim.restart(process, downtime, how === 'stop' ? () => dispatcher.stop() : undefined, () => this.start());
   }
 
@@ -101,6 +106,7 @@ export class Host {
       streams: registry.streamCount,
       lines: core.lines.size,
       'open commands': registry.commands.open.size,
+      claims: (registry.commands.clusterKeys as CommandKeys | undefined)?.claims.size ?? 0,
       'retained bytes': core.memory.retained.bytes,
     };
     const [what, count] = Object.entries(counts).find(([, each]) => each !== 0) ?? [];

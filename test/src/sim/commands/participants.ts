@@ -105,7 +105,8 @@ export class Caller {
   readonly process: SimProcess;
   readonly pending = new Set<Attempt>();
   hasChangedUser = false;
-  private client: Client;
+  /** In a cluster, the second client prefers another node, as a load balancer may. */
+  private readonly clients: Client[];
   private user: string;
   private orders = 0;
 
@@ -119,15 +120,16 @@ export class Caller {
       tokenOf(this.user, sim.isCalm ? undefined : scenario.tokenLife && world.now + scenario.tokenLife);
     this.user = name;
     this.process = new SimProcess(world, name, limits);
-    const open = () => {
-      const client = new Client(connect(sim, this.process, addresses, token));
+    const open = (index: number) => {
+      const rotated = [...addresses.slice(index), ...addresses.slice(0, index)];
+      const client = new Client(connect(sim, this.process, rotated, token));
       client.on('error', ({ code }) => {
         world.trace(`${name} reports ${code}`);
-        if (client.connection.hasUserChanged) this.client = open();
+        if (client.connection.hasUserChanged) this.clients[index] = open(index);
       });
       return client;
     };
-    this.client = open();
+    this.clients = addresses.slice(0, 2).map((_, index) => open(index));
   }
 
   /** Switches between two users, from the next token on. The client then closes, and is replaced. */
@@ -139,7 +141,7 @@ export class Caller {
 
   newOrder(hasKey: boolean): Order {
     const key = `order-${++this.orders}`;
-    return { name: `${this.process.name}/${key}`, key: hasKey ? key : undefined, caller: this, runs: [] };
+    return { name: `${this.process.name}/${key}`, key: hasKey ? key : undefined, caller: this, attempts: [], runs: [] };
   }
 
   send(order: Order): Attempt {
@@ -149,7 +151,9 @@ export class Caller {
     const abort = isRough && dice.chance(0.05) ? new AbortController() : undefined;
     if (abort) world.later(dice.pick([0, 10, 300]), () => abort.abort(), this.process);
     this.pending.add(attempt);
-    void command(this.client, CODE, {
+    // After a change of the user, the clients can have different users, and therefore different keys.
+    const client = this.clients[this.hasChangedUser ? 0 : attempt.id % this.clients.length]!;
+    void command(client, CODE, {
       params: order.name,
       execution: order.key,
       trace: { traceparent: traceparentOf(attempt) },
@@ -179,7 +183,8 @@ export class Caller {
   depart(isGraceful: boolean): void {
     const { sim, process } = this;
     sim.callers.delete(this);
-    if (isGraceful) sim.world.later(0, () => void this.client.close().then(() => process.kill()), process);
+    const close = () => Promise.all(this.clients.map((client) => client.close()));
+    if (isGraceful) sim.world.later(0, () => void close().then(() => process.kill()), process);
     else process.kill();
   }
 }

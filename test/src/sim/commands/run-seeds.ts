@@ -12,6 +12,7 @@ const CASES = [
   'resends',
   'outcomes of the own run',
   'outcomes of a repeated key',
+  'outcomes from another node',
   'queued commands checked for order',
   'retries that ran again after the loss of their key',
   'expiries of all outcomes',

@@ -28,6 +28,8 @@ export const TROUBLES = [
   'other user',
   'eviction',
   'departure',
+  'store cut',
+  'store lag',
 ] as const;
 export type Trouble = (typeof TROUBLES)[number];
 

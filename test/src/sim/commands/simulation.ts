@@ -39,7 +39,7 @@ export class CommandSimulation {
     this.scenario = scenario;
     this.settings = { options: drawOptions(dice, scenario), hasService: true, isPermitted: true };
     world.trace(JSON.stringify({ ...scenario, ...this.settings.options }));
-    this.checker = new Checker(world, scenario.profile === 'any');
+    this.checker = new Checker(world, scenario.profile === 'any', scenario.nodes > 1);
     const times = { delay: dice.pick([1, 5, 20]), jitter: dice.pick([1, 15]), redial: dice.pick([20, 200]) };
     this.network = new Network(world, times, this.checker);
     this.leases = scenario.nodes > 1 ? new LeaseLog(world, dice.pick([2, 20])) : undefined;

@@ -84,6 +84,19 @@ export function cause(sim: CommandSimulation, trouble: Trouble): void {
       checker.evicted(host.process);
       host.dispatcher.core.memory.cache.evict(dice.pick([1, Infinity]));
     },
+    'store cut': () => {
+      const { name } = host.process;
+      sim.leases?.cut(name);
+      world.later(ms, () => sim.leases?.restore(name));
+    },
+    'store lag': () => {
+      const { claims } = host;
+      if (claims === undefined) return;
+      claims.lag = ms / 4;
+      world.later(300, () => {
+        claims.lag = 0;
+      });
+    },
     departure: () => {
       caller.depart(dice.chance(0.5));
       sim.addCaller();

@@ -142,7 +142,10 @@ export class Host {
       date: () => DATE + world.now,
       credentials,
       ...(replica === undefined && { store: this.disk.attach() }),
-      ...(members && { joinCluster, cluster: { ...node, members, replica, alone: 'keep' as const } }),
+      ...(members && {
+        joinCluster,
+        cluster: { ...node, members, claims: members.claims, replica, alone: 'keep' as const },
+      }),
     });
     this.dispatcher = dispatcher;
     const start = async () => {

@@ -104,7 +104,15 @@ export class OperatedCluster {
       ? new Replica({ node: name, log: this.logOf(node, process), location, logger, newId, slack: 400_000, ...times })
       : undefined;
     const members = this.leases.members(name, process);
-    const cluster = { node: name, version: '1', members, replica, listen: [], addresses: [address] };
+    const cluster = {
+      node: name,
+      version: '1',
+      members,
+      claims: members.claims,
+      replica,
+      listen: [],
+      addresses: [address],
+    };
     node.process = process;
     node.dispatcher = new Dispatcher({
       context: process.context,
