@@ -31,7 +31,6 @@ data:
         "address": "tcp://${POD_NAME}.trunkline-nodes:7400",
         "home": ["trunkline-0", "trunkline-1", "trunkline-2"],
         "replicas": 3,
-        "maxLinkDelay": "2s",
         "nats": ["${file:/run/secrets/trunkline/nats-url}"]
       },
       "services": [

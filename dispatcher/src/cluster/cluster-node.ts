@@ -21,6 +21,7 @@ import { isNode, NodeCredentials } from './node-credentials.js';
 import { NodeServices } from './node-services.js';
 import type { ClusterOptions } from './ports.js';
 import type { QueuesHost } from './queues/hosted-queues.js';
+import { LogPosts } from './queues/log-posts.js';
 import { MovingHome } from './queues/moving-home.js';
 import { PlannedAbsences } from './queues/planned-absences.js';
 import type { RemoteQueues } from './queues/remote-queues.js';
@@ -28,7 +29,7 @@ import { RemoteRecorder } from './queues/remote-recorder.js';
 import { LinkSenders } from './rpc/link-senders.js';
 import { StrandedClients } from './stranded-clients.js';
 import { InheritedRows } from './streams/inherited-rows.js';
-import { nodeAdmission, receivePosition, receiveShare } from './streams/node-subscriptions.js';
+import { nodeAdmission, paceBacklog, receivePosition, receiveShare } from './streams/node-subscriptions.js';
 import { RemotePushes } from './streams/remote-pushes.js';
 import { StreamRouter } from './streams/stream-router.js';
 
@@ -84,6 +85,8 @@ export class ClusterNode implements Cluster {
       returnPost: (peer: Peer) => host.queuesHost.queueMessages.returnPost(peer),
       adoptPost: (bytes: Uint8Array, count: number) => host.queuesHost.queueMessages.adoptPost(bytes, count),
     };
+    const logPosts = new LogPosts(core, options);
+    if (options.replica !== undefined) host.queuesHost.queueMessages.postAdmission = logPosts;
     const senders = new LinkSenders({
       core,
       resolve: (node) => host.homes().resolve(node),
@@ -110,7 +113,11 @@ export class ClusterNode implements Cluster {
     };
     host.authenticator.extension = (token) => this.credentials.identify(token);
     host.pushes.router = new RemotePushes(host, this.router, this.services.calls, senders);
-    this.recordings = new RemoteRecorder(host, this.router, this.services.calls, options.lease);
+    this.recordings = new RemoteRecorder(host, this.router, this.services.calls, {
+      lease: options.lease,
+      maxLinkDelay: options.maxLinkDelay,
+      logPosts,
+    });
     recorder.remote = this.recordings;
     this.router.recordings = this.recordings;
     const rows = new InheritedRows(registry, this.services.calls);
@@ -232,6 +239,7 @@ export class ClusterNode implements Cluster {
   }
 
   wake(peer: Peer): void {
+    if (isNode(peer)) paceBacklog(peer);
     this.services.wake(peer);
   }
 

@@ -5,8 +5,9 @@ import type { RecordedPost } from '../streams/recorder.js';
 import type { PushOutcome, Receipt } from './pushes.js';
 
 interface PendingEvent {
-  state: 'storing' | 'stored' | PublishRefusal;
-  finish(): void;
+  state: 'storing' | 'stored' | 'refused';
+  /** Undefined once the event is refused, which releases it although earlier ones still wait. */
+  finish: ((error: TrunklineError | undefined) => void) | undefined;
 }
 
 const failure = ({ code, message, retryable }: PublishRefusal): TrunklineError =>
@@ -22,20 +23,18 @@ const unconfirmed = ({ code, message }: Pick<PublishRefusal, 'code' | 'message'>
 export class RecordedPosts {
   private readonly pending = new Fifo<PendingEvent>();
 
-  /** @param finish Called in order, with an error unless the event is stored. */
+  /** @param finish Called in order if the event is stored, and otherwise at once with an error. */
   add(deadline: number, finish: (error: TrunklineError | undefined) => void): RecordedPost {
-    const event: PendingEvent = {
-      state: 'storing',
-      finish() {
-        const { state } = event;
-        if (typeof state === 'string') finish(undefined);
-        else finish(isUncertain(state) ? unconfirmed(state) : failure(state));
-      },
-    };
+    const event: PendingEvent = { state: 'storing', finish };
     this.pending.push(event);
     const settle = (refusal?: PublishRefusal) => {
-      if (event.state === 'storing') event.state = refusal ?? 'stored';
-      while ((this.pending.peek()?.state ?? 'storing') !== 'storing') this.pending.shift()!.finish();
+      if (event.state !== 'storing') return;
+      event.state = refusal === undefined ? 'stored' : 'refused';
+      if (refusal !== undefined) {
+        event.finish!(isUncertain(refusal) ? unconfirmed(refusal) : failure(refusal));
+        event.finish = undefined;
+      }
+      while ((this.pending.peek()?.state ?? 'storing') !== 'storing') this.pending.shift()!.finish?.(undefined);
     };
     return { deadline, settle };
   }

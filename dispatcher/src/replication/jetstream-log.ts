@@ -79,6 +79,10 @@ export class JetStreamLog implements ReplicationLog {
     return this.requests.pace.busyFor(performance.now());
   }
 
+  get sinceSlow(): number {
+    return this.requests.pace.sinceSlow(performance.now());
+  }
+
   get pacedEntry(): number {
     return this.requests.pace.entryBytes;
   }

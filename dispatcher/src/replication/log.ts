@@ -45,6 +45,8 @@ export interface ReplicationLog {
   readonly pacedEntry?: number;
   /** Time for which large entries have kept the link to the log busy, in ms, or 0. */
   readonly busyFor?: number;
+  /** Time since that link was last slow to carry an entry, in ms. */
+  readonly sinceSlow?: number;
   /** Creates the log, unless it exists. */
   create(): Promise<void>;
   /** Resolves with undefined if the log does not exist. */

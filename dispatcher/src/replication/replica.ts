@@ -97,6 +97,10 @@ export class Replica implements QueueReplica {
     return this.options.log.busyFor ?? 0;
   }
 
+  get sinceSlowLink(): number | undefined {
+    return this.options.log.sinceSlow;
+  }
+
   get status(): CopyStatus {
     const { position, logState, lag, home, room } = this;
     const failure = this.disk.isStalled ? STALLED : this.failure || (this.shortness?.message ?? '');

@@ -106,11 +106,9 @@ test(
   'admin calls pass a backlog of pushes, which the problem list and a metric name',
   requires('nats-server'),
   async (t) => {
-    const { url, push, pushed, ask, release } = await start(t);
-    assert.deepEqual(
-      await statusesOf(times(10, () => push('timeout=300ms'))),
-      times(10, () => 504),
-    );
+    const { url, push, pushed, waiting, ask, release } = await start(t);
+    const pushes = times(10, () => push('timeout=1m'));
+    await until(() => waiting() === 9, 'all but one push wait');
     assert.deepEqual((await ask({ do: 'invalidate', code: CACHED })).missing, []);
     const problems = async () =>
       ((await ask({ show: 'overview' })).items as { kind: string; text: string }[]).filter(
@@ -124,6 +122,7 @@ test(
     assert.match(await (await adminFetch(`${url}/metrics`)).text(), /^trunkline_link_backlog_bytes{to="a"} 18\d{5}$/m);
     release();
     await until(async () => pushed() === 10 && (await problems()).length === 0, 'all events are delivered');
+    assert.deepEqual(new Set(await statusesOf(pushes)), new Set([200]));
   },
 );
 
@@ -150,33 +149,28 @@ test(
   },
 );
 
-for (const maxLinkDelay of [undefined, '2s']) {
-  const outcome = maxLinkDelay ? 'awaits a late node with maxLinkDelay' : 'leaves out a late node by default';
-  test(`a scrape of the cluster ${outcome}`, requires('nats-server'), async (t) => {
-    const { b, url, link } = await start(t, { maxLinkDelay });
-    const allowance = t.mock.method(b.dispatcher.cluster!, 'linkAllowance');
-    Object.assign(link.down, { rate: 100, exempt: 2000 });
-    const scrape = adminFetch(`${url}/metrics/cluster`).then((response) => response.text());
-    await until(() => allowance.mock.callCount() > 0, 'the usual wait is over', LIMIT);
-    link.down.rate = Number.POSITIVE_INFINITY;
-    const scraped = /^trunkline_node_scraped{dispatcher="a"} (\d)$/m.exec(await scrape)?.[1];
-    assert.equal(scraped, maxLinkDelay ? '1' : '0');
-    assert.equal(
-      b.dispatcher.cluster!.linkAllowance('a', b.dispatcher.core.now()),
-      0,
-      'a silent node gets no more time',
-    );
-  });
-}
+test('a scrape of the cluster awaits a late node', requires('nats-server'), async (t) => {
+  const { b, url, link } = await start(t);
+  const allowance = t.mock.method(b.dispatcher.cluster!, 'linkAllowance');
+  Object.assign(link.down, { rate: 100, exempt: 2000 });
+  const scrape = adminFetch(`${url}/metrics/cluster`).then((response) => response.text());
+  await until(() => allowance.mock.callCount() > 0, 'the usual wait is over', LIMIT);
+  link.down.rate = Number.POSITIVE_INFINITY;
+  const scraped = /^trunkline_node_scraped{dispatcher="a"} (\d)$/m.exec(await scrape)?.[1];
+  assert.equal(scraped, '1');
+  assert.equal(b.dispatcher.cluster!.linkAllowance('a', b.dispatcher.core.now()), 0, 'a silent node gets no more time');
+});
 
 test('a stopping node sends its backlog, or reports it as undelivered', requires('nats-server'), async (t) => {
   for (const isReleased of [true, false]) {
-    const { b, store, stored, push, pushed, release } = await start(t, {}, isReleased ? '1m' : '200ms');
-    await Promise.all([...times(4, () => push('timeout=100ms')), ...times(4, () => store('timeout=300ms'))]);
+    const { b, store, stored, push, pushed, waiting, release } = await start(t, {}, isReleased ? '1m' : '200ms');
+    const pushes = Promise.allSettled(times(4, () => push('timeout=1m')));
+    await Promise.all(times(4, () => store('timeout=300ms')));
+    await until(() => waiting() === 6, 'all but one push and one post wait');
     const stopping = b.daemon.stop();
     await until(() => b.daemon.dispatcher.core.stopping, 'the node is stopping', LIMIT);
     if (isReleased) release();
-    await stopping;
+    await Promise.all([stopping, pushes]);
     const { undeliveredBytes, level } = b.logged.find(({ msg }) => msg === 'dispatcher stopped')!;
     if (isReleased) await until(() => undeliveredBytes === 0 && stored() === 4 && pushed() === 4, 'all has arrived');
     else assert.ok(Number(undeliveredBytes) >= 8 * BODY.length && level === 40, `${undeliveredBytes} bytes`);

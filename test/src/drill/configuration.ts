@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { SECRET } from '../support/shared-secret.js';
 import { BASE_PATH, PORTS, TOKEN } from './app/settings.js';
 import { CENTRALS, CROWD, type Deployment, NATS_FRONTEND, NATS_SERVERS, RANGE_EDGE } from './deployments.js';
@@ -13,22 +11,15 @@ export const MEMORY_LIMIT_MIB = 256;
 
 type IpOf = (machine: string) => string;
 
-interface Edition {
-  /** The number of reloads. */
-  readonly revision: number;
-  /** The built checkout under test. */
-  readonly checkout: string;
-}
-
-const shippedLinkDelay = (checkout: string): unknown =>
-  JSON.parse(readFileSync(join(checkout, 'deploy/cluster/trunkline.json'), 'utf8')).cluster.maxLinkDelay;
-
-/** Returns a dispatcher's file. Its timings are the defaults, except for the shutdown and links of nodes, which follow `deploy/cluster`. */
+/**
+ * Returns a dispatcher's file. Its timings are the defaults, except for the shutdown of nodes, which follows `deploy/cluster`.
+ * @param revision The number of reloads.
+ */
 export function dispatcherFile(
   name: string,
   { areas, home, hasPlatform }: Deployment,
   ip: IpOf,
-  { revision, checkout }: Edition,
+  revision: number,
 ): string {
   const services = workloadsOf(areas).flatMap((each) => each.services(ip('plant'), revision));
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
@@ -47,7 +38,6 @@ export function dispatcherFile(
   const routes = hasPlatform
     ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [`nats://${dnsName(NATS_FRONTEND)}:4222`], replicas: 3 }
     : { address: address(name), nats };
-  const links = { maxLinkDelay: shippedLinkDelay(checkout) };
   const http = `${ip(name)}:${PORTS.http}`;
   return JSON.stringify({
     listen: [address(name)],
@@ -74,7 +64,7 @@ export function dispatcherFile(
       sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream')) },
     }),
     ...(areas.includes('queues') && { amqp: { address: `${ip(name)}:${PORTS.amqp}` } }),
-    ...(home && { cluster: { name: 'drill', node: name, ...routes, ...links, home } }),
+    ...(home && { cluster: { name: 'drill', node: name, ...routes, home } }),
   });
 }
 

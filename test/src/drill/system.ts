@@ -156,11 +156,7 @@ export class System implements Disposable {
   }
 
   private configure(dispatcher: string): string {
-    const { revision, checkout } = this;
-    return this.write(
-      `${dispatcher}.json`,
-      dispatcherFile(dispatcher, this.deployment, this.ip, { revision, checkout }),
-    );
+    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, this.revision));
   }
 
   /** Starts the processes of a machine, with the dispatcher or the SDKs of the build in `release`. */

@@ -52,3 +52,14 @@ test('entries shrink for a thin link but not for a long round trip, and grow aga
   assert.equal(pace.busyFor(15_000), 0);
   assert.deepEqual(upload(32_768, 20_000, 610), [65_536, 0]);
 });
+
+test('a link counts as slow from the middle of a slow upload, and through the pauses and quick uploads after it', () => {
+  const pace = new UploadPace();
+  pace.answered(100);
+  pace.begin(0);
+  assert.deepEqual([pace.sinceSlow(250), pace.sinceSlow(350)], [Number.POSITIVE_INFINITY, 0]);
+  pace.end(100_000, 500, 500);
+  pace.begin(1000);
+  pace.end(20_000, 120, 1120);
+  assert.deepEqual([pace.sinceSlow(1200), pace.busyFor(1200)], [700, 0]);
+});

@@ -90,3 +90,80 @@ test('answers that overload the link to a node delay neither its streams nor oth
   assert.deepEqual([outcomes.length, new Set(outcomes)], [25, new Set([true])]);
   assert.deepEqual(events, ['accepted', 'live', 'x']);
 });
+
+/** Node b reads a quiet stream of node a and calls it, over a link of 300 kB/s that service 1 is about to overload. */
+async function shareLink(busy: object, provide: Parameters<ScriptedCluster['provide']>[2]) {
+  const system = new ScriptedCluster([
+    { code: 1, ...busy },
+    { code: 2, serves: 'calls', deadline: '1m' },
+    { code: 3, serves: 'events' },
+  ]);
+  await system.start('a');
+  await system.start('b');
+  let tick = () => {};
+  system.provide(['a'], 1, provide);
+  system.provide(['a'], 2, () => 'small');
+  system.provide(['a'], 3, (subscription) => {
+    tick = () => void subscription.respond('x');
+    tick();
+  });
+  await system.wait(SETTLED);
+  const { client } = system.client('b');
+  const quiet = record(client.subscribe(3));
+  await system.wait(1000);
+  system.network.pages.set(system.nodes.get('b')!.process, 300);
+  const outcomes = new Set<string>();
+  let calls = 0;
+  const useOthers = () => {
+    tick();
+    client.request(2, { params: ++calls, timeoutMs: 4000 }).then(
+      () => outcomes.add('answered'),
+      ({ code }) => outcomes.add(code),
+    );
+  };
+  return { system, quiet, outcomes, useOthers };
+}
+
+test('events that overload the link to a node delay only their own stream, which reports that', async () => {
+  let respond = (_: string) => {};
+  const { system, quiet, outcomes, useOthers } = await shareLink({ serves: 'events' }, (request) => {
+    respond = (text) => void request.respond(text);
+  });
+  const subscription = system.client('b').client.subscribe(1);
+  let [sent, received, missed] = [0, 0, 0];
+  subscription.on('message', () => received++);
+  subscription.on('gap', ({ count }) => (missed += count));
+  await system.wait(1000);
+  for (let step = 0; step < 600; step++, sent++) {
+    respond('x'.repeat(45_000));
+    if (step % 20 === 0) useOthers();
+    await system.wait(50);
+  }
+  assert.equal(subscription.state, 'stale');
+  await system.wait(60_000);
+  assert.deepEqual(outcomes, new Set(['answered']));
+  assert.deepEqual(quiet, ['accepted', 'live', ...'x'.repeat(31)]);
+  assert.deepEqual([subscription.state, received + missed], ['live', sent]);
+});
+
+test('a large snapshot lets calls pass once its link has proved slow', async () => {
+  const RING = 400;
+  const { system, outcomes, useOthers } = await shareLink(
+    { serves: 'events', keep: { ring: RING }, linger: '1h', limits: { maxKept: '64MiB' } },
+    (request) => {
+      for (let count = 0; count < RING; count++) request.respond('x'.repeat(50_000));
+    },
+  );
+  system.client('a').client.subscribe(1, {}, () => {});
+  await system.wait(1000);
+  let received = 0;
+  system.client('b').client.subscribe(1, {}, () => void received++);
+  await system.wait(25_000);
+  for (let step = 0; step < 20; step++) {
+    useOthers();
+    await system.wait(1000);
+  }
+  assert.ok(received < RING, 'the snapshot is still on its way');
+  await system.wait(60_000);
+  assert.deepEqual([outcomes, received], [new Set(['answered']), RING]);
+});

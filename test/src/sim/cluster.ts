@@ -190,6 +190,7 @@ export class ClusterSimulation {
         addresses: [address],
         lease: LEASE,
         grace: 1000,
+        maxLinkDelay: 2000,
         alone: this.terms.alone ?? 'stop',
       },
     });

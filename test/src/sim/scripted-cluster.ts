@@ -52,7 +52,7 @@ export class ScriptedCluster {
   start(node: string, settings: object = {}, detours: string[] = []): Promise<void> {
     const process = new SimProcess(this.world, node, limits);
     const members = this.log.members(node, process);
-    const times = { lease: 6000, grace: 1000, alone: this.alone };
+    const times = { lease: 6000, grace: 1000, maxLinkDelay: 2000, alone: this.alone };
     const cluster = {
       node,
       version: '1',

@@ -89,7 +89,15 @@ export class Tiers {
       error: (fields, message) => world.fail(new Error(`${name}: ${message}: ${JSON.stringify(fields)}`)),
     };
     const members = tier === 0 ? leases?.members(name, process) : undefined;
-    const node = { node: name, version: '1', listen: [], addresses: [address], lease: LEASE, grace: 1000 };
+    const node = {
+      node: name,
+      version: '1',
+      listen: [],
+      addresses: [address],
+      lease: LEASE,
+      grace: 1000,
+      maxLinkDelay: 2000,
+    };
     const dispatcher = new Dispatcher({
       context: process.context,
       transport: this.network.transport(process),

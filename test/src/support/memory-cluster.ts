@@ -116,7 +116,7 @@ export class MemoryCluster extends MemoryDispatcher {
 
   private async join(node: NodeName, leases: Leases, transport: Transport): Promise<Dispatcher> {
     const addresses = [NODE_SCHEME + node];
-    const times = { lease: LEASE_MS, grace: LEASE_MS / 10, alone: 'keep' } as const;
+    const times = { lease: LEASE_MS, grace: LEASE_MS / 10, maxLinkDelay: 2000, alone: 'keep' } as const;
     const stores = { members: leases.connect(), claims: leases.claims.connect() };
     const cluster = { node, version: '1', ...stores, listen: addresses, addresses, ...times };
     const options = this.options(configurationOf(node, this.configuration));

@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
 const TICK_MS = 10;
+/** The longest delay of a tick for which the link catches up, in ms. */
+const MAX_CATCH_UP_MS = 1000;
 
 interface Flow {
   readonly from: Socket;
@@ -17,6 +19,7 @@ export class Wire {
   exempt = 0;
   carried = 0;
   private readonly flows = new Set<Flow>();
+  private tickedAt = performance.now();
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
 
   carry(from: Socket, to: Socket): void {
@@ -38,8 +41,15 @@ export class Wire {
     return this.flows.size;
   }
 
+  /** The rate holds on a busy machine too, and a connection that needs less than its share leaves the rest to others. */
   private tick(): void {
-    const share = Math.ceil((this.rate * TICK_MS) / 1000 / this.flows.size);
+    const now = performance.now();
+    const limit = this.carried + (this.rate * Math.max(1, Math.min(MAX_CATCH_UP_MS, now - this.tickedAt))) / 1000;
+    this.tickedAt = now;
+    while (this.flows.size > 0 && this.carried < limit) this.serve(Math.ceil((limit - this.carried) / this.flows.size));
+  }
+
+  private serve(share: number): void {
     for (const flow of this.flows) {
       const { from, to, chunks } = flow;
       for (let room = share; room > 0 && chunks.length > 0;) {

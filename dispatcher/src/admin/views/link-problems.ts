@@ -17,10 +17,9 @@ export function linkProblems({ cluster, nodeServices }: AdminContext, at: Moment
     const command = 'trunkline nodes';
     problems.push({ kind: 'link', text, since: dateOf(since, at), subscribers: 0, messages: 0, advice, command });
   };
-  const bound = senders.isBounded ? '' : ' Set "cluster.maxLinkDelay" to refuse the excess.';
   for (const { node } of cluster.nodes()) {
     const { bytes, count, since } = senders.stateOf(node);
-    const advice = `Posts and pushed events arrive faster than the link carries them, or than node ${node} reads them. Send less, send them to node ${node} directly, or add bandwidth.${bound}`;
+    const advice = `Posts and pushed events arrive faster than the link carries them, or than node ${node} reads them. Send less, send them to node ${node} directly, or add bandwidth.`;
     add(since, `node ${node}`, `${bytesText(bytes)} in ${counted(count, 'post')}`, advice);
   }
   const { bytes, since } = senders.logState;

@@ -24,13 +24,15 @@ import type { RecordedRun } from '../../streams/recording-targets.js';
 import type { Stream } from '../../streams/stream.js';
 import type { ClusterHost } from '../cluster-node.js';
 import { spans } from '../membership/owner-table.js';
-import type { Lease, RecordingBarrier } from '../ports.js';
+import type { ClusterOptions, Lease, RecordingBarrier } from '../ports.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
 import { type BacklogEvents, messagesOf, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
+import type { LogPosts } from './log-posts.js';
 import { RecordingCatchUp } from './recording-catch-up.js';
 import { RecordingOrder } from './recording-order.js';
+import { UnstoredPosts } from './unstored-posts.js';
 
 /** Interval at which the homes and owners of the recordings are reviewed, in ms. */
 const TICK_MS = 100;
@@ -40,6 +42,7 @@ const STOP_POLL_MS = 10;
 const MAX_RUN = 64 * 1024;
 
 const OVERFLOW = { code: 'DISCONNECTED', message: 'the home node is unavailable, and the buffer for it is full' };
+const NO_ROOM = { ...OVERFLOW, code: 'LIMIT_EXCEEDED' };
 const CUT_OFF = { code: 'DISCONNECTED', message: 'responses may have been missed while this node had no lease' };
 const STOPPED = { code: 'SHUTTING_DOWN', message: 'this node has stopped before the home node stored the responses' };
 const EXPIRED = { code: 'TIMEOUT', message: 'the home node has not confirmed the event within the timeout' };
@@ -53,6 +56,10 @@ const asRefusal = ({ code, message }: LossReason): PublishRefusal => ({
   message,
   retryable: true,
 });
+
+interface RecorderOptions extends Pick<ClusterOptions, 'lease' | 'maxLinkDelay'> {
+  readonly logPosts: LogPosts;
+}
 
 /** What this node knows about a fixed home, or about the home of the replicated queues. */
 interface Target {
@@ -85,14 +92,20 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   /** Time after which a node that is shutting down no longer waits for a home, in ms. */
   private deadline = Number.POSITIVE_INFINITY;
   private isClosed = false;
+  private readonly lease: number;
+  private readonly logPosts: LogPosts;
+  private readonly unstored: UnstoredPosts;
   private readonly timer = new Timer(this);
 
   constructor(
     private readonly host: ClusterHost,
     private readonly router: StreamRouter,
     private readonly calls: NodeCalls,
-    private readonly lease: number,
+    { lease, maxLinkDelay, logPosts }: RecorderOptions,
   ) {
+    this.lease = lease;
+    this.logPosts = logPosts;
+    this.unstored = new UnstoredPosts(host.core, maxLinkDelay);
     this.catchUp = new RecordingCatchUp(host, router);
     calls.serve('record', (bytes) => this.storeForNode(bytes));
   }
@@ -166,7 +179,25 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   }
 
   post({ code, params }: Stream, record: RecordDefinition, message: Uint8Array, post: RecordedPost): void {
-    this.add({ ...this.newBatch(code, record, [message]), params, post });
+    const overload = this.unstored.refusal(code, this.linkOf(this.targetOf(record)));
+    if (overload !== undefined) {
+      post.settle(overload);
+      return;
+    }
+    let isSettled = false;
+    const settle = (refusal?: PublishRefusal) => {
+      if (!isSettled) this.unstored.remove(code, message.length, refusal === undefined);
+      isSettled = true;
+      post.settle(refusal);
+    };
+    this.unstored.add(code, message.length);
+    this.add({ ...this.newBatch(code, record, [message]), params, post: { deadline: post.deadline, settle } });
+  }
+
+  /** Names the far end of the link that a backlog waits for. Posts that wait for an absent home or a handover have none. */
+  private linkOf({ node, backlog }: Target): string | undefined {
+    if (node === undefined || backlog.state !== 'flowing' || backlog.isBehind || backlog.isHeldBack) return undefined;
+    return node === this.router.self ? this.logPosts.slowLink : `node ${node}`;
   }
 
   mark(code: number, record: RecordDefinition, marker: Uint8Array): void {
@@ -198,7 +229,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     const { backlog, markers, posts } = target;
     this.follow(target);
     if (backlog.isFull && !batch.isMarker) {
-      this.giveUp(batch, OVERFLOW);
+      this.giveUp(batch, batch.post === undefined ? OVERFLOW : NO_ROOM);
       batch.release?.();
       return;
     }

@@ -84,6 +84,8 @@ export interface QueueReplica {
   readonly status: CopyStatus;
   /** Time for which large entries have kept the link to the log busy, in ms, or 0. */
   readonly linkBusyFor?: number;
+  /** Time since that link was last slow to carry an entry, in ms. */
+  readonly sinceSlowLink?: number | undefined;
   /** The latest claim that this node has read. */
   readonly claim: Claim | undefined;
   /**

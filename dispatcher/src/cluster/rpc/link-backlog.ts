@@ -15,7 +15,7 @@ export class LinkBacklog {
   private readonly services = new Map<number, ServiceLoad>();
 
   /** @param maxDelay `cluster.maxLinkDelay`, in ms. */
-  constructor(private readonly maxDelay = Number.POSITIVE_INFINITY) {}
+  constructor(private readonly maxDelay: number) {}
 
   add(code: number, bytes: number, now: number): void {
     const load = this.loadOf(code);
@@ -56,6 +56,11 @@ export class LinkBacklog {
       load.measuredFrom = now - maxDelay;
     }
     return load.waiting + load.transit > rate * maxDelay;
+  }
+
+  /** Number of bytes that a service has waiting. */
+  waiting(code: number): number {
+    return this.services.get(code)?.waiting ?? 0;
   }
 
   private loadOf(code: number): ServiceLoad {

@@ -143,7 +143,7 @@ export class LinkSender {
   constructor(
     private readonly core: Core,
     private readonly hasLink: () => boolean,
-    maxDelay: number | undefined,
+    maxDelay: number,
   ) {
     this.lanes = Array.from(
       { length: SIZE_CLASSES.length + 1 },

@@ -3,8 +3,8 @@ import type { Core } from '../../core/core.js';
 import type { LinkState } from '../ports.js';
 import { type CargoKind, LinkSender, TURN_BYTES } from './link-sender.js';
 
-/** Fraction of the memory limit for the backlogs of all links if `cluster.maxLinkDelay` is set. */
-const BOUNDED_SHARE = 1 / 8;
+/** Fraction of the memory limit for the backlogs of all links. */
+const BACKLOG_SHARE = 1 / 8;
 /** Fraction of the memory limit for the posts whose senders have left. */
 const ABANDONED_SHARE = 1 / 8;
 
@@ -14,7 +14,7 @@ export interface LinkSendersOptions {
   resolve(node: string): string;
   hasLink(node: string): boolean;
   /** `cluster.maxLinkDelay`, in ms. */
-  readonly maxDelay: number | undefined;
+  readonly maxDelay: number;
   /** Time for which entries of the replication log have kept the link to NATS busy, in ms, or 0. */
   logBusyFor(): number;
 }
@@ -26,11 +26,6 @@ export class LinkSenders {
   readonly held = { bytes: 0, count: 0 };
 
   constructor(private readonly options: LinkSendersOptions) {}
-
-  /** Whether the backlogs are bounded, so that nothing waits for longer than its sender. */
-  get isBounded(): boolean {
-    return this.options.maxDelay !== undefined;
-  }
 
   of(role: string): LinkSender {
     const { core, resolve, hasLink, maxDelay } = this.options;
@@ -44,13 +39,12 @@ export class LinkSenders {
 
   /** Returns the error for further posts or pushes of a service, if the link to a node has no room for them. */
   refusal(role: string, cargo: CargoKind, count: number): TrunklineError | undefined {
-    const { core, resolve, maxDelay } = this.options;
-    if (maxDelay === undefined) return undefined;
+    const { core, resolve } = this.options;
     const sender = this.of(role);
     const isLate = sender.isFull(cargo);
     if (
       !isLate &&
-      (sender.backlog.count === 0 || this.memoryOf((each) => each.backlog) < core.memory.share(BOUNDED_SHARE))
+      (sender.backlog.count === 0 || this.memoryOf((each) => each.backlog) < core.memory.share(BACKLOG_SHARE))
     )
       return undefined;
     const limit = isLate ? '"cluster.maxLinkDelay"' : 'its share of memory.limit';

@@ -1,7 +1,7 @@
 import { Fifo } from '@trunkline/proto/internal';
 
 /** Number of bytes that may always be in transit. */
-const MIN_WINDOW = 64 * 1024;
+export const MIN_WINDOW = 64 * 1024;
 /** Up to this many bytes in transit, the window needs no measurements. */
 const NEGLIGIBLE = 48 * 1024;
 /** What each transmission adds to its size, for packets, acknowledgements and its share of a session, in bytes. */

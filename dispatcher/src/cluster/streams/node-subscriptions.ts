@@ -1,7 +1,9 @@
 import { OFFSET, payload, readU32, readU53, TrunklineError } from '@trunkline/proto/internal';
+import type { Snapshot } from '../../peers/outbox/snapshot-source.js';
 import type { Peer } from '../../peers/peer.js';
 import { type Admission, unknownService } from '../../protocol/admission.js';
 import { PLAIN } from '../../streams/delivery/lane.js';
+import { reportLateness } from '../../streams/delivery/lateness.js';
 import { StreamMember } from '../../streams/delivery/member.js';
 import { clustered, NOT_OWNER } from './clustered-stream.js';
 import { BLOCKING_LANE } from './node-relay.js';
@@ -13,6 +15,38 @@ class NodeMember extends StreamMember {
    * nothing twice.
    */
   override countSent(): void {}
+
+  override sendDirect(buffer: Uint8Array, start: number, end: number, count: number): void {
+    if (!this.maySkip) this.pace();
+    super.sendDirect(buffer, start, end, count);
+  }
+
+  override sendSnapshot(snapshot: Snapshot): void {
+    this.pace();
+    super.sendSnapshot(snapshot);
+  }
+
+  /** All streams and calls between two nodes share a session, so no stream may fill it. `LateAnswers` paces the calls. */
+  pace(): void {
+    const { peer } = this;
+    if (peer.calls?.has(this.first)) return;
+    peer.watchLink();
+    peer.linkPacing?.review(this);
+  }
+
+  /** The other node measures only the delay of the link, which pacing keeps short. */
+  override dequeued(since?: number): void {
+    const { peer } = this;
+    const isPaced = peer.outboxOf(this) === peer.linkPacing?.outbox;
+    if (this.index >= 0 && (this.maySkip || isPaced || this.newestEntry === undefined)) reportLateness(this, since);
+  }
+}
+
+/** Paces the streams of a late link that have a backlog but no new responses, such as a large snapshot. */
+export function paceBacklog({ outbox, linkPacing, requests }: Peer): void {
+  if (!outbox.waiting || linkPacing?.check() !== true) return;
+  for (const member of requests.values())
+    if (member instanceof NodeMember && member.newestEntry !== undefined) member.pace();
 }
 
 /**

@@ -18,13 +18,10 @@ import {
   type Receipt,
 } from '../../protocol/pushes.js';
 import type { ClusterHost } from '../cluster-node.js';
-import { TURN_BYTES } from '../rpc/link-sender.js';
 import type { LinkSenders } from '../rpc/link-senders.js';
 import { UnreceivedCallError } from '../rpc/node-call-client.js';
 import type { CallKind, NodeCalls } from '../rpc/node-calls.js';
 import type { StreamRouter } from './stream-router.js';
-
-const BACKLOG_FULL = 'pushed events that wait for slow nodes or links have reached memory.limit';
 
 type Answer = Receipt | 'unowned' | { readonly code: string; readonly message: string; readonly retryable: boolean };
 
@@ -52,8 +49,6 @@ export class RemotePushes implements PushRouter {
   /** The latest unanswered attempt at another node for each stream. */
   private readonly attempts = new Map<string, Attempt>();
   private awaitedCalls = 0;
-  /** Size of the unanswered calls to all nodes. A call outlives its post, so the limits on HTTP requests miss it. */
-  private backlogBytes = 0;
 
   constructor(
     private readonly host: Pick<ClusterHost, 'core' | 'registry' | 'pushes'>,
@@ -192,7 +187,8 @@ export class RemotePushes implements PushRouter {
     const { perUser } = events[0]!;
     this.awaitedCalls++;
     try {
-      this.checkBacklog(node, code, events.length);
+      const refusal = this.senders.refusal(node, { code, bytes: 0, isOrdered: true }, events.length);
+      if (refusal !== undefined) throw refusal;
       const timeout = Math.ceil(deadline - this.host.core.now());
       const reply = await this.call(node, code, callKindOf(perUser), encodeEvents(code, timeout, events), deadline);
       const answers: Answer[] = JSON.parse(decoder.decode(reply));
@@ -230,18 +226,12 @@ export class RemotePushes implements PushRouter {
   ): Promise<Uint8Array> {
     const { core } = this.host;
     // No closure may refer to `request`, or the backlog would hold each event twice.
-    const bytes = request.length + TURN_BYTES;
     const { answer, withdraw } = this.calls.callInTurn(node, kind, request, service);
-    const release = () => {
-      this.backlogBytes -= bytes;
-    };
-    this.backlogBytes += bytes;
-    answer.then(release, release);
     return withDeadline(
       core.context.timers,
       Math.max(0, deadline - core.now()),
       () => answer,
-      () => (this.senders.isBounded && withdraw() ? this.expired(node, service) : new TrunklineError('TIMEOUT')),
+      () => (withdraw() ? this.expired(node, service) : new TrunklineError('TIMEOUT')),
     );
   }
 
@@ -249,18 +239,6 @@ export class RemotePushes implements PushRouter {
     const cause = `the link to node ${node} was full until the timeout`;
     this.host.core.failures.note('limit', cause, code);
     return new TrunklineError('LIMIT_EXCEEDED', `${cause}; nothing was sent: retry later`, { retryable: true });
-  }
-
-  /** An unbounded backlog may take the whole limit, because a client that does not wait for its answer misses the refusal. */
-  private checkBacklog(node: string, code: number, count: number): void {
-    const { memory, failures } = this.host.core;
-    const refusal = this.senders.refusal(node, { code, bytes: 0, isOrdered: true }, count);
-    if (refusal !== undefined) throw refusal;
-    if (this.backlogBytes < memory.share(1)) return;
-    failures.note('limit', BACKLOG_FULL, code, count);
-    throw new TrunklineError('LIMIT_EXCEEDED', `${BACKLOG_FULL}; the event was not delivered: retry later`, {
-      retryable: true,
-    });
   }
 
   private async receive(request: Uint8Array, perUser: PushedEvent['perUser']): Promise<Answer[]> {

@@ -57,8 +57,8 @@ export const clusterOptions = {
     'Behavior of a node that [loses NATS](cluster.md#nats-failures): `"keep"` continues to serve its streams, which other nodes may duplicate, and `"stop"` releases them.',
   ).default('keep'),
   maxLinkDelay: duration(
-    'Longest expected wait of a post or push for an [overloaded link](cluster-reference.md#overloaded-links) to another node. Beyond that, it is refused with status 429.',
-  ).having({ defaultText: 'no limit' }),
+    'Longest expected wait of a post or push for an [overloaded link](cluster-reference.md#overloaded-links) to another node, or to the log of replicated queues. Beyond that, it is refused with status 429.',
+  ).default('2s'),
 };
 
 export const clusterSection = section('Makes the dispatcher a [node of a cluster](cluster.md#options).', clusterOptions)

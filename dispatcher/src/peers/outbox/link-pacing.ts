@@ -21,8 +21,9 @@ interface WatchedPeer extends PacedPeer {
 }
 
 /**
- * Paces the subscribers that may skip, once their link is a second late (PROTOCOL.md §49). Their backlog then forms in
- * an outbox, and not in the buffers of the network, where nothing can be skipped. A fast link is never paced.
+ * Paces the subscribers that may skip, and all streams of another node, once their link is a second late (PROTOCOL.md §49).
+ * Their backlog then forms in an outbox, and not in the buffers of the network, where nothing can be skipped or overtaken.
+ * A fast link is never paced.
  */
 export class LinkPacing {
   /** Created when the link is first late. */
@@ -48,12 +49,15 @@ export class LinkPacing {
     return this.members?.has(member) ? this.outbox : undefined;
   }
 
-  /** Called before responses are passed to the outbox of a subscriber that may skip. */
+  /** Measures the link, and returns whether it is paced. */
+  check(): boolean {
+    if (this.members === undefined && this.delay.check()) this.start();
+    return this.members !== undefined;
+  }
+
+  /** Called before responses are passed to the outbox of a subscriber that may be paced. */
   review(member: Subscriber): void {
-    if (this.members === undefined) {
-      if (!this.delay.check()) return;
-      this.start();
-    }
+    if (!this.check()) return;
     const members = this.members!;
     const now = this.peer.core.roughNow();
     if (this.outbox!.waiting) this.backlogAt = now;

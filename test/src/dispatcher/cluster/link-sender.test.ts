@@ -33,7 +33,7 @@ class ModelLink {
   constructor(
     public rate: number,
     public roundTrip = STEP,
-    maxDelay?: number,
+    maxDelay = 2000,
   ) {
     const core = {
       now: () => this.now,
@@ -117,7 +117,7 @@ function offer(link: ModelLink, perSecond: number, seconds: number, outcomes: st
   }
 }
 
-for (const maxDelay of [undefined, 2000]) {
+for (const maxDelay of [3_600_000, 2000]) {
   for (const queues of [1, 20]) {
     test(`posts to ${queues} queues complete under overload and recover, with maxLinkDelay ${maxDelay}`, () => {
       const link = new ModelLink(400, STEP, maxDelay);
@@ -127,7 +127,7 @@ for (const maxDelay of [undefined, 2000]) {
       outcomes.length = 0;
       offer(link, 6, 30, outcomes, queues);
       assert.ok(count('ok') >= 40, `${count('ok')} of 60 possible posts were confirmed`);
-      assert.equal(count('refused') > 0, maxDelay !== undefined);
+      assert.equal(count('refused') > 0, maxDelay === 2000);
       offer(link, 1.2, 40, outcomes, queues);
       outcomes.length = 0;
       offer(link, 1.2, 20, outcomes, queues);
@@ -239,7 +239,7 @@ test('a post waits neither for a much larger one, nor for the backlog of another
 });
 
 test('the bound refuses only the service whose backlog is too long, until that has shrunk', () => {
-  const link = new ModelLink(400, STEP, 2000);
+  const link = new ModelLink(400);
   for (let count = 0; count < 30; count++) link.post(1, 200 * KB, true);
   assert.equal(link.refusal(1), undefined);
   link.run(2000);
@@ -250,7 +250,7 @@ test('the bound refuses only the service whose backlog is too long, until that h
 });
 
 test('the bound does not refuse small posts for the backlog of large ones', () => {
-  const link = new ModelLink(1000, STEP, 2000);
+  const link = new ModelLink(1000);
   for (let count = 0; count < 4; count++) link.post(1, 3 * MIB);
   link.run(4000);
   assert.deepEqual([link.refusal(1)?.code, link.refusal(1, 100)], ['LIMIT_EXCEEDED', undefined]);
@@ -268,7 +268,7 @@ test('small posts that overtake larger ones do not widen the window', () => {
 });
 
 test('a bounded backlog, and the posts whose senders have left, each take an eighth of the memory limit', () => {
-  const link = new ModelLink(0, STEP, 2000);
+  const link = new ModelLink(0);
   const posts: Post[] = [];
   while (link.refusal(1) === undefined) posts.push(link.post(1, MIB));
   assert.equal(posts.length, 1 + 32);

@@ -37,6 +37,7 @@ class Holder {
       addresses: [],
       lease: LEASE,
       grace: GRACE,
+      maxLinkDelay: 2000,
       alone,
     };
     this.membership = new Membership({

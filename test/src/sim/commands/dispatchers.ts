@@ -71,7 +71,15 @@ export class Host {
     };
     const members = leases?.members(name, this.process);
     this.claims = members?.claims;
-    const node = { node: name, version: '1', listen: [], addresses: [this.address], lease: LEASE, grace: 1000 };
+    const node = {
+      node: name,
+      version: '1',
+      listen: [],
+      addresses: [this.address],
+      lease: LEASE,
+      grace: 1000,
+      maxLinkDelay: 2000,
+    };
     this.dispatcher = new Dispatcher({
       context: this.process.context,
       transport: network.transport(this.process),

@@ -132,7 +132,15 @@ export class Host {
     const log = this.log();
     const replica = scenario.topology === 'replicated' ? this.replica(process, log) : undefined;
     const members = leases?.members(name, process);
-    const node = { node: name, version: '1', listen: [], addresses: [this.address], lease: LEASE, grace: 500 };
+    const node = {
+      node: name,
+      version: '1',
+      listen: [],
+      addresses: [this.address],
+      lease: LEASE,
+      grace: 500,
+      maxLinkDelay: 2000,
+    };
     const dispatcher = new Dispatcher({
       context: process.context,
       transport: network.transport(process),

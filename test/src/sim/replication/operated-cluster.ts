@@ -124,7 +124,7 @@ export class OperatedCluster {
       joinCluster,
       // No AMQP client connects, so the broker has nothing to do.
       daemon: { movingBroker: { async openLocal() {}, async closeLocal() {}, homeMoved() {} } },
-      cluster: { ...cluster, lease: LEASE, grace: 500, alone: 'keep' },
+      cluster: { ...cluster, lease: LEASE, grace: 500, maxLinkDelay: 2000, alone: 'keep' },
       ...(replica === undefined && { store: location.store() }),
     });
     const run = async () => {
