@@ -339,12 +339,11 @@ export const invalidate: Command = {
     withClient(input, 'invalidate', async (client) => {
       const params = input.params();
       const request = { do: 'invalidate', code: input.code(), ...(params !== undefined && { params }) };
-      const result = await adminRequest(client, input, request);
-      const {
-        invalidated,
-        runners,
-        missing = [],
-      } = result as { invalidated: number; runners?: number; missing?: string[] };
+      const result = await adminRequest(client, input, request).catch((error: Error) => {
+        const isUnconfirmed = error.cause instanceof TrunklineError && error.cause.code === 'DISCONNECTED';
+        throw isUnconfirmed ? new Failure(Exit.FAILED, error.message, { cause: error.cause }) : error;
+      });
+      const { invalidated, runners } = result as { invalidated: number; runners?: number };
       const source =
         runners === undefined
           ? ''
@@ -353,7 +352,7 @@ export const invalidate: Command = {
             : ', but reached no runner of the source';
       if (input.flag('json')) stdout.json(toJson(result));
       else stdout.line(`removed ${counted(invalidated, 'cached answer')}${source}`);
-      return missing.length === 0 && runners !== 0 ? Exit.OK : Exit.FAILED;
+      return runners === 0 ? Exit.FAILED : Exit.OK;
     }),
 };
 

@@ -132,13 +132,8 @@ function Invalidate({ from, to }: { readonly from: number; readonly to: number }
   const run = async () => {
     const number = Number(code);
     if (!(number >= from && number <= to)) throw new Error(`The service code must be from ${from} to ${to}.`);
-    const { invalidated, missing = [] } = await act<{ invalidated: number; missing?: string[] }>({
-      do: 'invalidate',
-      code: number,
-    });
-    const removed = `Removed ${counted(invalidated, 'cached answer')}.`;
-    if (missing.length === 0) return removed;
-    throw new Error(`${removed} These nodes did not confirm and may still have answers: ${missing.join(', ')}.`);
+    const { invalidated } = await act<{ invalidated: number }>({ do: 'invalidate', code: number });
+    return `Removed ${counted(invalidated, 'cached answer')}.`;
   };
   const question = (
     <>

@@ -46,6 +46,8 @@ export interface ReloadOptions {
 export interface OperatedCluster {
   /** Name of this node. */
   readonly self: string;
+  /** Whether the other nodes may have evicted this one, so that `nodes` may be outdated. */
+  readonly mayMissInvalidations: boolean;
   nodes(): readonly NodeState[];
   /** Returns the time that a full link may add to a query of a node that began at `since`, in ms. */
   linkAllowance?(node: string, since: number): number;

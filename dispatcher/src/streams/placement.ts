@@ -5,6 +5,8 @@ import type { Stream } from './stream.js';
 
 /** Decides which cluster node holds the upstream subscription of a request. Absent in a standalone dispatcher. */
 export interface Placement {
+  /** Whether the other nodes may have evicted this one, and so confirm invalidations without it. */
+  readonly mayMissInvalidations: boolean;
   /** Returns the name of the owner node, or undefined if no node owns the request. */
   ownerOf(code: number, params: string): string | undefined;
   /** Whether this node owns the request. */

@@ -2,7 +2,7 @@ import { Timer, TrunklineError } from '@trunkline/proto/internal';
 import type { AdminContext, OperatedCluster } from '../context.js';
 
 /** Time that a cluster-wide query waits for each other node, in milliseconds. */
-const NODE_TIMEOUT_MS = 3000;
+export const NODE_TIMEOUT_MS = 3000;
 /** Longest wait for a node behind a full link, in milliseconds. By default, Prometheus gives up after 10 seconds. */
 const MAX_NODE_TIMEOUT_MS = 8000;
 

@@ -12,6 +12,7 @@ import { NO_HOME } from '../views/replication-problems.js';
 import { summedServices } from '../views/services.js';
 import { type SharingPart, sharingOfParts } from '../views/sharing.js';
 import { askNodes, memberNames } from './ask-nodes.js';
+import { invalidateNodes } from './invalidate-nodes.js';
 import { mergedPage } from './merged-list.js';
 import { NodeAnswers, type NodeQuery } from './node-answers.js';
 import { backupSource, queueNodes, unavailableText } from './queue-nodes.js';
@@ -94,6 +95,8 @@ export class ClusterAdmin {
   /** Runs an action on every node. Returns the sums of their counts, and the nodes that did not confirm the action. */
   private async runOnAll(query: NodeQuery): Promise<string> {
     const { cluster } = this;
+    if (query.name === 'invalidate')
+      return summed(await invalidateNodes(this.dispatcher, (node) => this.ask(node, query)), []);
     // A lost node may only be partitioned, and then returns with its state.
     const missing = new Set(cluster.nodes().flatMap(({ node, state }) => (state === 'lost' ? [node] : [])));
     const answers = await askNodes(this.dispatcher, memberNames(cluster), missing, (node) =>
@@ -103,11 +106,7 @@ export class ClusterAdmin {
         return undefined;
       }),
     );
-    const sums: Record<string, number> = {};
-    for (const answer of answers.values()) {
-      for (const [name, count] of Object.entries<number>(JSON.parse(answer!))) sums[name] = (sums[name] ?? 0) + count;
-    }
-    return JSON.stringify({ ...sums, missing: [...missing].sort() });
+    return summed([...answers.values()] as string[], missing);
   }
 
   /**
@@ -246,6 +245,15 @@ function streamOf(parts: readonly StreamPart[], { code }: Fields): string {
   if (row === undefined) invalid(`no stream has the code ${String(code)} and these params`);
   const sum = (name: string) => rows.reduce((all, each) => all + (each[name] as number), 0);
   return JSON.stringify({ ...row, subscribers: sum('subscribers'), messagesOut: sum('messagesOut') });
+}
+
+/** Adds up the counts in the nodes' results. */
+function summed(answers: readonly string[], missing: Iterable<string>): string {
+  const sums: Record<string, number> = {};
+  for (const answer of answers) {
+    for (const [name, count] of Object.entries<number>(JSON.parse(answer))) sums[name] = (sums[name] ?? 0) + count;
+  }
+  return JSON.stringify({ ...sums, missing: [...missing].sort() });
 }
 
 function sentActor({ name, role }: Actor): NodeQuery['actor'] {

@@ -50,6 +50,8 @@ export interface MembershipOptions {
   readonly onLease?: (lease: Lease | undefined) => void;
   /** Called with the last lease of another node that has gone without completing a handover. */
   readonly onLost?: (lease: Lease) => void;
+  /** Called when this node becomes a member, before it serves a stream. */
+  readonly onJoined?: (isRejoin: boolean) => void;
   /** Called when another process has taken this node's name. */
   readonly onDisplaced?: () => void;
 }
@@ -161,6 +163,11 @@ export class Membership implements LeaseEvents, TimerOwner {
 
   get isUnheard(): boolean {
     return this.fence.isUnheard;
+  }
+
+  /** Whether this node can be sure that the other nodes still count it as a member. */
+  get isCounted(): boolean {
+    return (this.state === 'member' || this.state === 'leaving') && !this.mayBeEvicted && !this.isUnheard;
   }
 
   /** Whether this node is a member that has renewed its lease recently. */
@@ -275,6 +282,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   private receivedOwn(lease: Lease | undefined): void {
     if (lease !== undefined && lease.incarnation === this.own.incarnation) {
       if (this.state !== 'joining') return;
+      this.options.onJoined?.(this.hasJoined);
       this.move('member');
       this.hasJoined = true;
       this.beforeReset = [];

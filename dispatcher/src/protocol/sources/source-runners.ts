@@ -251,6 +251,16 @@ export class SourceRunners implements TimerOwner {
     return active;
   }
 
+  /** Tells the connected runners that the data of any code may have changed. */
+  invalidateAll(): void {
+    const bytes = payload.invalidation.encode({ all: true });
+    for (const { candidacies, closedAt, peer } of this.runners.values()) {
+      if (closedAt !== undefined) continue;
+      for (const { codes } of candidacies.values())
+        for (const code of codes) peer.session.send({ type: Type.STATUS, code, line: NO_LINE }, bytes);
+    }
+  }
+
   close(): void {
     this.isClosed = true;
     this.records.close();

@@ -3,6 +3,7 @@ import type { Core } from '../../core/core.js';
 import { TextMap } from '../../core/text-map.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { AnswerReplay } from '../delivery/stream-snapshot.js';
+import type { ServiceOwner } from '../services.js';
 import { CACHED, updateStatus } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import type { AnswerLog } from './answer-log.js';
@@ -38,6 +39,7 @@ export class AnswerCache implements TimerOwner {
     private readonly core: Core,
     /** How long a completed answer is served, in ms. */
     private readonly lifetime: number,
+    private readonly owner: Pick<ServiceOwner, 'placement'>,
   ) {}
 
   /**
@@ -62,6 +64,11 @@ export class AnswerCache implements TimerOwner {
     return this.byAge.size;
   }
 
+  /** Whether nothing is served, because an answer may have been invalidated without this node's knowledge. */
+  get isSuspended(): boolean {
+    return this.owner.placement?.mayMissInvalidations === true;
+  }
+
   has(stream: Stream): boolean {
     return this.find(stream) !== undefined;
   }
@@ -69,7 +76,7 @@ export class AnswerCache implements TimerOwner {
   private find(stream: Stream): Answer | undefined {
     // A recorded stream stays open without subscribers, and exists to receive new responses.
     if (stream.status !== 'pending' || stream.served || stream.pinned || stream.hasBegun) return undefined;
-    return this.unexpired(stream);
+    return this.isSuspended ? undefined : this.unexpired(stream);
   }
 
   private unexpired(request: Pick<Stream, 'code' | 'params'>): Answer | undefined {
@@ -81,7 +88,7 @@ export class AnswerCache implements TimerOwner {
   lastResponse(request: Pick<Stream, 'code' | 'params'>): Uint8Array | undefined {
     const answer = this.unexpired(request);
     // An answer that did not begin its stream may have to be renumbered.
-    if (answer?.log.dropped !== 0 || answer.ending.hidden) return undefined;
+    if (answer?.log.dropped !== 0 || answer.ending.hidden || this.isSuspended) return undefined;
     answer.last ??= answer.log.lastResponse();
     return answer.last;
   }
@@ -137,7 +144,7 @@ export class AnswerCache implements TimerOwner {
     }
   }
 
-  close(): void {
+  clear(): void {
     this.core.context.timers.stop(this.timer);
     for (const answer of this.byAge) this.remove(answer);
   }
