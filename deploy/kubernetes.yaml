@@ -1,5 +1,5 @@
-# Three dispatchers with replicated queues. They need three NATS servers with JetStream, your own build of
-# deploy/Dockerfile, and a Secret named "trunkline" with the keys "token" and "nats-url". See docs/deployment.md.
+# Three dispatchers with replicated queues. They need three NATS servers with JetStream and a password, your own build
+# of deploy/Dockerfile, and a Secret named "trunkline" with the keys "token" and "nats-url". See docs/deployment.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -46,7 +46,8 @@ data:
       ],
       "acknowledge": [
         { "finding": "unencrypted", "listener": "tcp://0.0.0.0:7400", "reason": "private network" },
-        { "finding": "unencrypted", "listener": "http", "reason": "private network" }
+        { "finding": "unencrypted", "listener": "http", "reason": "private network" },
+        { "finding": "unencrypted", "listener": "nats", "reason": "private network" }
       ]
     }
 ---

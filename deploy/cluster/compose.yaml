@@ -1,5 +1,6 @@
 # Three dispatchers with replicated queues, and three NATS servers. All containers share one machine, so use this file to
-# try failures, or as a template. Create ../secrets/token first, as described in docs/deployment.md.
+# try failures, or as a template. Create ../secrets/token and ../secrets/nats.env first,
+# as described in docs/deployment.md.
 name: trunkline-cluster
 
 x-node: &node
@@ -8,6 +9,7 @@ x-node: &node
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
   networks: [default, nats]
+  env_file: ../secrets/nats.env
   secrets:
     - trunkline-token
   read_only: true
@@ -26,6 +28,7 @@ x-nats: &nats
   command: ["--config", "/etc/nats/trunkline.conf"]
   restart: unless-stopped
   networks: [nats]
+  env_file: ../secrets/nats.env
   configs:
     - { source: nats, target: /etc/nats/trunkline.conf }
 

@@ -195,9 +195,9 @@ export class Dispatcher {
     return this.modules.clustering.router?.membership.isInContact ?? true;
   }
 
-  /** @internal Whether another process has taken this node's name in the cluster. */
-  get isDisplaced(): boolean {
-    return this.modules.clustering.isDisplaced;
+  /** @internal Why this cluster node serves only the admin views, if it does. */
+  get exclusion(): string | undefined {
+    return this.modules.clustering.exclusion;
   }
 
   /** @internal The transport's counters, by name. */

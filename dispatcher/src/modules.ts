@@ -193,6 +193,8 @@ export class Modules {
     try {
       await this.openQueues();
       await this.reloader.start();
+      const preparing = this.clustering.prepare();
+      if (preparing !== undefined) await preparing;
       for (const address of [...this.configuration.listen.map((at) => at.address), ...this.clustering.listen]) {
         const listener = await this.options.transport.listen(address, this.host);
         this.listeners.push(listener);

@@ -224,7 +224,7 @@ export class Reloader implements ConfigurationState {
     const { conflicts, effects } = this.checkQueues({ ...options, running: this.active, next: configuration });
     queues().checkConfiguration(this.localAmong(withoutConflicts(configuration, queues(), conflicts)));
     const diff = diffConfigurations(this.active, configuration);
-    this.parts.cluster().checkReload(diff);
+    this.parts.cluster().checkReload(diff, configuration);
     return { diff, effects };
   }
 

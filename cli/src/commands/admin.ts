@@ -386,3 +386,19 @@ Exit codes: 3 request rejected, 4 timeout.`,
       return Exit.OK;
     }),
 };
+
+export const acceptStore: Command = {
+  name: 'accept-store',
+  summary: 'let a home join its cluster with a new data directory',
+  operands: '',
+  count: { min: 0, max: 0 },
+  options: adminOptions,
+  details: `Connect to the refused node itself. The messages and consumer groups of its previous store are given up.
+Exit codes: 3 request rejected, 4 timeout.`,
+  run: (input) =>
+    withClient(input, 'accept-store', async (client) => {
+      const { node } = await adminRequest(client, input, { do: 'acceptStore' });
+      stdout.line(`the cluster accepts the new store of node ${node}`);
+      return Exit.OK;
+    }),
+};

@@ -1,5 +1,6 @@
 import type { CommandGroup } from '../help.js';
 import {
+  acceptStore,
   audit,
   invalidate,
   nodes,
@@ -111,6 +112,7 @@ export const groups: readonly CommandGroup[] = [
       { command: reload, example: 'trunkline reload' },
       { command: invalidate, example: `trunkline invalidate 2001 --params '{"id":7}'` },
       { command: resumeSource, example: 'trunkline resume-source 1001' },
+      { command: acceptStore, example: 'trunkline accept-store --dispatcher tcp://a:7400' },
       { command: backup, example: 'trunkline backup queues.backup' },
       { command: restore, example: 'trunkline restore queues.backup data' },
     ],

@@ -49,6 +49,8 @@ export interface OperatedCluster {
   /** Whether the other nodes may have evicted this one, so that `nodes` may be outdated. */
   readonly mayMissInvalidations: boolean;
   nodes(): readonly NodeState[];
+  /** Lets this node's store replace the one that the cluster expects. Returns false if it needs no confirmation. */
+  acceptStore?(): Promise<boolean>;
   /** Returns the time that a full link may add to a query of a node that began at `since`, in ms. */
   linkAllowance?(node: string, since: number): number;
 }
@@ -60,8 +62,8 @@ type OperatedSources = Pick<
 
 /** The dispatcher state and operations available to admin views and actions. */
 export interface AdminContext {
-  /** True while another process has this node's name in the cluster. */
-  readonly isDisplaced?: boolean;
+  /** Why this cluster node serves only the admin views, if it does. */
+  readonly exclusion?: string | undefined;
   readonly core: Core;
   readonly authenticator: Authenticator;
   readonly registry: Registry;

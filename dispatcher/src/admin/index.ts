@@ -80,8 +80,8 @@ export class Admin {
         const isOpen = caller.principal !== undefined && action.isOpenTo?.(caller.principal.role, given);
         const acting = action.right === 'queues' && action.at === 'queue' ? callerAtQueue(caller, given.code) : caller;
         authorize(acting, isOpen ? undefined : action.right);
-        if (dispatcher.isDisplaced && action.right === 'queues')
-          throw new TrunklineError('SHUTTING_DOWN', 'another dispatcher has taken the name of this node');
+        if (dispatcher.exclusion !== undefined && action.right === 'queues')
+          throw new TrunklineError('SHUTTING_DOWN', dispatcher.exclusion);
         const actor = operatorOf(acting, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role, action.right);
         action.check?.(given);

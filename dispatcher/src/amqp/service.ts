@@ -32,7 +32,7 @@ export interface AmqpContext {
   readonly nodeServices: NodeServices | undefined;
   readonly startedAt: number;
   /** True while another process has this node's name in the cluster. */
-  readonly isDisplaced?: boolean;
+  readonly exclusion?: string | undefined;
   /**
    * Registers the AMQP broker with the dispatcher, so that admin views can inspect it and services can copy their
    * responses to its exchanges.
@@ -92,8 +92,7 @@ export class AmqpService {
       countSession: (principal, peer) => countSession(core, principal, peer),
       logIn: async (login) => {
         const user = await limitLogin(core.limits, login, () => logIn(subject.authenticator, login));
-        if (subject.isDisplaced)
-          throw new AmqpError('CONNECTION_FORCED', 'another dispatcher has taken this node name');
+        if (subject.exclusion !== undefined) throw new AmqpError('CONNECTION_FORCED', subject.exclusion);
         return user;
       },
     });

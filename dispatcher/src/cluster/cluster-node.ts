@@ -11,12 +11,15 @@ import type { Relays } from '../protocol/relay/relays.js';
 import type { SourceRunners } from '../protocol/sources/source-runners.js';
 import type { Queues } from '../queues/index.js';
 import type { CodeOwners } from '../routing/code-owners.js';
+import type { Configuration } from '../routing/configuration.js';
 import type { ConfigurationDiff } from '../routing/configuration-diff.js';
+import { requiresAuthentication } from '../routing/plan/clients.js';
 import type { QueueHomes } from '../routing/queue-homes.js';
 import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
 import type { Cluster } from './cluster.js';
 import { CommandKeys } from './commands/command-keys.js';
+import { StoreIdentity } from './membership/store-identity.js';
 import { isNode, NodeCredentials } from './node-credentials.js';
 import { NodeServices } from './node-services.js';
 import type { ClusterOptions } from './ports.js';
@@ -72,7 +75,7 @@ export class ClusterNode implements Cluster {
 
   constructor(
     private readonly host: ClusterHost,
-    options: ClusterOptions,
+    private readonly options: ClusterOptions,
   ) {
     const { core, transport, registry, recorder } = host;
     this.listen = options.listen;
@@ -131,8 +134,10 @@ export class ClusterNode implements Cluster {
     return state === 'member' && mayOwn;
   }
 
-  get isDisplaced(): boolean {
-    return this.router.membership.displaced;
+  get exclusion(): string | undefined {
+    const { displaced, refusal } = this.router.membership;
+    if (displaced) return DISPLACED;
+    return refusal === '' ? undefined : `this node cannot join its cluster: ${refusal}`;
   }
 
   get isClaiming(): boolean {
@@ -140,8 +145,9 @@ export class ClusterNode implements Cluster {
   }
 
   turnsAway({ session }: Peer): boolean {
-    if (!this.isDisplaced) return false;
-    session.close('SESSION_LOST', DISPLACED, true);
+    const { exclusion } = this;
+    if (exclusion === undefined) return false;
+    session.close('SESSION_LOST', exclusion, true);
     return true;
   }
 
@@ -150,7 +156,22 @@ export class ClusterNode implements Cluster {
     const { peers, authenticator } = this.host;
     for (const peer of [...peers.values()]) if (peer.login !== undefined) this.turnsAway(peer);
     const others = authenticator.principals.values();
-    for (let next = others.next(); next.done !== true; next = others.next()) next.value.revoke(DISPLACED);
+    for (let next = others.next(); next.done !== true; next = others.next()) next.value.revoke(this.exclusion!);
+  }
+
+  prepare(): Promise<void> | undefined {
+    return this.options.preview && this.checkInAdvance(this.options.preview);
+  }
+
+  /** A home serves its queues before it has joined, so it must learn of a refusal before it confirms a publish. */
+  private async checkInAdvance(preview: NonNullable<ClusterOptions['preview']>): Promise<void> {
+    const { node, members } = this.options;
+    const { joinCheck, membership } = this.router;
+    const queues = this.host.localQueues();
+    if (queues.store !== undefined && members.stores !== undefined)
+      joinCheck.store = await StoreIdentity.open(queues, node, members.stores, this.host.core.context.random);
+    const found = joinCheck.storesQueues ? await preview() : undefined;
+    if (found !== undefined) membership.refuse(joinCheck.refusal(found));
   }
 
   open(): void {
@@ -190,10 +211,21 @@ export class ClusterNode implements Cluster {
     return this.router.close();
   }
 
-  checkReload({ services }: ConfigurationDiff): void {
+  checkReload({ services }: ConfigurationDiff, next: Configuration): void {
+    this.checkAuthentication(requiresAuthentication(next));
     const changed = services.changed.find(({ fields }) => fields.includes('upstream'));
     if (changed === undefined) return;
     throw new TrunklineError('CONFIG_INVALID', `changing "upstream" of service ${changed.after.name} needs a restart`);
+  }
+
+  /** One open member would let anonymous clients reach the queues and streams of all. */
+  private checkAuthentication(authenticates: boolean): void {
+    const { membership, joinCheck } = this.router;
+    if (membership.state === 'joining' || authenticates === joinCheck.terms.authenticates) return;
+    const other = membership.nodes.others().find(({ terms }) => terms?.authenticates === !authenticates);
+    if (other === undefined) return;
+    const problem = `node ${other.node} ${authenticates ? 'does not require' : 'requires'} authentication`;
+    throw new TrunklineError('CONFIG_INVALID', `${problem}: stop all nodes to turn it ${authenticates ? 'on' : 'off'}`);
   }
 
   reloaded(before: QueueHomes): void {

@@ -3,6 +3,7 @@ import type { Principal } from '../access/access.js';
 import type { Peer } from '../peers/peer.js';
 import type { Admission } from '../protocol/admission.js';
 import type { RemoteQueueRouter } from '../protocol/remote-queues.js';
+import type { Configuration } from '../routing/configuration.js';
 import type { ConfigurationDiff } from '../routing/configuration-diff.js';
 import type { QueueHomes } from '../routing/queue-homes.js';
 import type { NodeServices } from './node-services.js';
@@ -23,11 +24,13 @@ export interface Cluster {
   readonly listen: readonly string[];
   /** Whether the dispatcher is a cluster member that may own streams and is not leaving. True when standalone. */
   readonly isMember: boolean;
-  /** Whether another process has taken this node's name. A displaced node serves only the admin views. */
-  readonly isDisplaced: boolean;
   /** Whether the claims of command keys are being written or released. */
   readonly isClaiming: boolean;
+  /** Why the node serves only the admin views: another process has taken its name, or it disagrees with its cluster. */
+  readonly exclusion: string | undefined;
 
+  /** Called with the store open, before the dispatcher listens. Undefined if there is nothing to wait for. */
+  prepare(): Promise<void> | undefined;
   /** Joins the cluster. Called once the dispatcher is listening. */
   open(): void;
   /** Hands this node's streams over to other nodes. Undefined if there is nothing to wait for. */
@@ -35,11 +38,11 @@ export interface Cluster {
   close(): Promise<void>;
 
   /** @throws TrunklineError CONFIG_INVALID if a cluster cannot apply the change without a restart. */
-  checkReload(diff: ConfigurationDiff): void;
+  checkReload(diff: ConfigurationDiff, next: Configuration): void;
   /** Announces a reloaded configuration. `before` is the previous assignment of queues to nodes. */
   reloaded(before: QueueHomes): void;
 
-  /** Closes the session if this node is displaced, so that the client fails over. Returns true if it did. */
+  /** Closes the session if this node is excluded, so that the client fails over. Returns true if it did. */
   turnsAway(peer: Peer): boolean;
   /** Returns the principal if the HELLO comes from another node, which bypasses client authentication. */
   authenticate(hello: payload.Hello): Principal | undefined;

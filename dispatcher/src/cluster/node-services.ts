@@ -37,10 +37,12 @@ export class NodeServices {
   }
 
   /** Handles consecutive RPC or tunnel messages from another node. */
-  receive({ session }: Peer, batch: Uint8Array, start: number, end: number): void {
+  receive(peer: Peer, batch: Uint8Array, start: number, end: number): void {
+    const { session } = peer;
     for (let at = start; at < end; at += readU32(batch, at)) {
       const message = batch.subarray(at, at + readU32(batch, at));
       if (message[OFFSET.type] === NodeType.CALL) void this.calls.receive(session, message);
+      else if (message[OFFSET.type] === NodeType.QUEUE) this.queues.receiveName(peer, message);
       else this.tunnels.receive(session, message);
     }
   }

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { SourcesDefinition } from '../sources/definitions.js';
 import { SourceModules } from '../sources/modules/source-modules.js';
 import { checkCertificates } from './certificates.js';
@@ -75,14 +75,17 @@ async function checkFile(file: string, withoutSecrets: boolean, production: bool
 
 /** The options whose URL can be a secret as a whole, with a valid scheme. */
 const SECRET_URLS = [
-  [/^cluster\.nats\.\d+$/, 'nats://'],
   [/^sources\..+\.(http|oauth\.url)$/, 'https://'],
   [/^sources\..+\.websocket$/, 'wss://'],
 ] as const;
 
-function standIn(path: Path, isFirst: boolean): string {
+/** Equal placeholders get equal values, because all NATS addresses must have the same password. */
+function standIn(path: Path, isFirst: boolean, placeholder: string): string {
+  const digest = hash('sha1', placeholder, 'buffer');
+  // Nothing is known about the credentials or the encryption of such an address, and loopback needs neither.
+  if (isFirst && /^cluster\.nats\.\d+$/.test(path.join('.'))) return `nats://127.${digest.subarray(0, 3).join('.')}`;
   const scheme = isFirst ? SECRET_URLS.find(([pattern]) => pattern.test(path.join('.')))?.[1] : undefined;
-  return `${scheme ?? ''}x${randomBytes(20).toString('hex')}`;
+  return `${scheme ?? ''}x${digest.toString('hex')}`;
 }
 
 /** Returns the production findings of a file whose secrets are not available, because none depends on their values. */

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Configuration } from '../routing/configuration.js';
+import { requiresAuthentication } from '../routing/plan/clients.js';
 import { buildSources, configuredSources, mayActOnce } from '../sources/build.js';
 import { sourcesFingerprint } from '../sources/fingerprint.js';
 import { checkAccess } from './access.js';
@@ -17,7 +18,7 @@ import { checkCurve, readKeyFile } from './key-files.js';
 import { checkRefreshTokens, checkSavedResults, ownSourceServices } from './own-sources.js';
 import { Placeholders } from './placeholders.js';
 import { ConfigurationError, type ConfigurationProblem, type Path } from './problems.js';
-import { checkAcknowledgements, findingsOf } from './production/index.js';
+import { checkAcknowledgements, checkFatalFindings, findingsOf, isAcknowledged } from './production/index.js';
 import { ReferencedFiles } from './referenced-files.js';
 import { checkRules, type RuleOptions } from './rules.js';
 import type { ConfigurationInput } from './schema.js';
@@ -74,6 +75,8 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   const sources = buildSources(input.sources ?? {}, served, files, placeholders);
   const sourcesHash = input.cluster && sourcesFingerprint(input.sources ?? {}, input.services, placeholders);
   const built = buildConfiguration(input, files, names);
+  const refusesOpenNats =
+    input.cluster && requiresAuthentication(built) && !isAcknowledged({ finding: 'open-nats' }, input.acknowledge);
   const configuration = {
     ...built,
     services: built.services.map((each) =>
@@ -82,10 +85,12 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...(sources && { sources }),
     ...(sourceServices.length > 0 && { sourceServices }),
     ...(sourcesHash && { sourcesHash }),
+    ...(refusesOpenNats && { refusesOpenNats }),
     ...(names.used.size > 0 && { namesInRoles: [...names.used] }),
     ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
   checkRoleFilters(document, configuration);
+  checkFatalFindings(document, configuration, input.acknowledge);
   refuseProblems();
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   checkAcknowledgements(document, input.acknowledge);

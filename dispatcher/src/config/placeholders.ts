@@ -93,7 +93,7 @@ class Expansion {
     if (isUsed && !value && fallback === '') this.omitted = name;
     if (isUsed && !value && fallback !== undefined) this.options.onDefault?.(name);
     if (fallback !== undefined) return value || fallback;
-    if (value === undefined && isUsed) return this.unavailable(`the environment variable ${name} is not set`);
+    if (value === undefined && isUsed) return this.unavailable(name, `the environment variable ${name} is not set`);
     return value ?? '';
   }
 
@@ -110,13 +110,13 @@ class Expansion {
       if (text !== text.trim() && !text.includes('\n')) this.paddedFile = path;
       return text;
     } catch (error) {
-      return this.unavailable(`${path}: ${(error as Error).message}`);
+      return this.unavailable(path, `${path}: ${(error as Error).message}`);
     }
   }
 
-  private unavailable(reason: string): string {
+  private unavailable(placeholder: string, reason: string): string {
     if (this.options.standIn === undefined) throw new UnavailableError(reason);
-    return this.options.standIn(this.path, this.literal === '' && this.values.size === 0);
+    return this.options.standIn(this.path, this.literal === '' && this.values.size === 0, placeholder);
   }
 }
 

@@ -215,16 +215,17 @@ function reportReady(http: HttpServer, amqp: AmqpEndpoint | undefined): Part {
 /**
  * Loads the cluster code and connects to NATS if a cluster is configured. On a node that is listed in `cluster.home`, also
  * opens the copy of the replicated queues.
- * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed or a permission is missing, or an error of the store.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client is not installed, a permission is missing or NATS is open, or an
+ * error of the store.
  */
 async function openNodes(
-  { cluster, dataDirectory, services }: Configuration,
+  { cluster, dataDirectory, services, refusesOpenNats }: Configuration,
   transport: Transport,
   log: Log,
 ): Promise<ClusterRuntime | undefined> {
   if (cluster === undefined) return undefined;
   const { openCluster } = await import('../cluster/nats/index.js');
-  const runtime = await openCluster(cluster, transport, log);
+  const runtime = await openCluster(cluster, transport, log, refusesOpenNats);
   if (services.some(({ kind }) => kind === 'command')) {
     await runtime.checkClaims().catch(async (error: unknown) => {
       await runtime.close();

@@ -148,16 +148,16 @@ export class HttpServer {
   }
 
   private get isReady(): boolean {
-    return this.subject.isReady && this.otherListeners === 'open' && this.subject.isDisplaced !== true;
+    return this.subject.isReady && this.otherListeners === 'open' && this.subject.exclusion === undefined;
   }
 
   private notReady(): TrunklineError {
-    const { core, isDisplaced } = this.subject;
+    const { core, exclusion } = this.subject;
     const isStopping = core.isDraining || this.otherListeners === 'closing';
     const state = isStopping
       ? 'is shutting down'
-      : isDisplaced
-        ? 'has lost its node name to another one'
+      : exclusion !== undefined
+        ? 'is excluded from its cluster: see its log'
         : 'is still starting';
     return new TrunklineError('SHUTTING_DOWN', `the dispatcher ${state}`, { retryable: true });
   }

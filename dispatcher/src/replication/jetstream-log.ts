@@ -13,7 +13,7 @@ import {
   type TopicFilter,
 } from './log.js';
 import { LogRequests } from './log-requests.js';
-import { streamWarnings } from './stream-warnings.js';
+import { streamWarnings, versionWarning } from './stream-warnings.js';
 
 const MIB = 1024 * 1024;
 /** Room for the headers or the JSON around an entry, which count towards the server's `max_payload`, in bytes. */
@@ -137,6 +137,9 @@ export class JetStreamLog implements ReplicationLog {
   async create(): Promise<void> {
     if ((await this.state()) !== undefined) return;
     const { name, replicas, maxLogBytes } = this.cluster;
+    // The loss happens in an election, which a single replica never has.
+    const outdated = replicas > 1 ? versionWarning(this.connection.client?.info?.version) : undefined;
+    if (outdated !== undefined) throw new LogRejection(`no log is created, because ${outdated}`);
     for (let bytes = maxLogBytes ?? DEFAULT_MAX_BYTES; ; bytes /= 2) {
       const config = {
         name: this.stream,

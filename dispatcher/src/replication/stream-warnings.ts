@@ -5,19 +5,21 @@ const SAFE_VERSION = { major: 2, minor: 12 };
 /** Time without contact after which a replica of the stream counts as missing, in nanoseconds. */
 const MISSING_AFTER_NS = 10_000_000_000;
 
+/** Describes the risk of an old NATS server, or returns undefined for a safe or unknown version. */
+export function versionWarning(version: string | undefined): string | undefined {
+  const [major = 0, minor = 0] = (version ?? '').split('.').map(Number);
+  if (version === undefined || (major - SAFE_VERSION.major || minor - SAFE_VERSION.minor) >= 0) return undefined;
+  const safe = `${SAFE_VERSION.major}.${SAFE_VERSION.minor}`;
+  return `NATS ${version} can lose confirmed messages after a server or network failure: upgrade to ${safe} or later`;
+}
+
 /**
  * Describes the conditions that weaken the durability of the log.
  * @param version Version of the NATS server that this node is connected to.
  */
 export function streamWarnings({ config, cluster }: StreamInfo, version: string | undefined): string[] {
-  const warnings: string[] = [];
-  const [major = 0, minor = 0] = (version ?? '').split('.').map(Number);
-  if (version !== undefined && (major - SAFE_VERSION.major || minor - SAFE_VERSION.minor) < 0) {
-    const safe = `${SAFE_VERSION.major}.${SAFE_VERSION.minor}`;
-    warnings.push(
-      `NATS ${version} can lose confirmed messages after a server or network failure: upgrade to ${safe} or later`,
-    );
-  }
+  const outdated = versionWarning(version);
+  const warnings = outdated === undefined ? [] : [outdated];
   // `current` is not a criterion, because a replica is briefly behind after every append.
   const missing = (cluster?.replicas ?? []).filter(({ offline, active }) => offline || active > MISSING_AFTER_NS);
   if (missing.length > 0)

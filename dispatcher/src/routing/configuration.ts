@@ -50,6 +50,8 @@ export interface Configuration extends Omit<Settings, 'access' | 'http' | 'sessi
   readonly sourceServices?: readonly ConfiguredSource[];
   /** What the nodes of a cluster compare of their sources. */
   readonly sourcesHash?: string;
+  /** Set if the node must not use a NATS server on another machine that admits anonymous clients. */
+  readonly refusesOpenNats?: true;
   readonly contractSchemas?: readonly ContractSchemas[];
   /** The service names that the roles in `access` were resolved from. */
   readonly namesInRoles?: readonly string[];

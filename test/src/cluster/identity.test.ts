@@ -31,11 +31,16 @@ test('a displaced home node confirms nothing until its name is free again', requ
   const url = (old.logs('AMQP port open')[0]!.amqp as string[])[0]!;
   const failed = once(await amqplib.connect(url), 'close');
   const successor = await system.add('a');
+  await successor.logged('not joining the cluster');
+  assert.equal(await readiness(old), 200);
+  await successor.query({ do: 'acceptStore' });
   assert.match(String(await failed.catch((error) => error)), /another dispatcher has taken the name/);
   assert.equal(await readiness(old), 503);
   await assert.rejects(amqplib.connect(url));
   await assert.rejects(publisher.publish(2, 'lost', { timeoutMs: 500 }), { code: 'TIMEOUT' });
   successor.dispatcher.signal('SIGTERM');
+  await old.logged('not joining the cluster');
+  await old.query({ do: 'acceptStore' });
   await until(async () => (await readiness(old)) === 200, 'the first process has rejoined', LIMIT);
   await publisher.publish(2, 'stored', { timeoutMs: LIMIT });
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { NatsServer } from '../support/nats-server.js';
+import { NATS_AUTHORIZATION, NatsServer, withLogin } from '../support/nats-server.js';
 import type { NodeRow } from '../support/process-cluster.js';
 import { ProcessSystem, ProviderProcess } from '../support/process-system.js';
 import { requires } from '../support/requirements.js';
@@ -116,7 +116,7 @@ class PartitionedCluster implements AsyncDisposable {
     const { hosts, provider } = this;
     const routes = SERVERS.map((name) => `nats://${hosts.ip(name)}:6222`);
     for (const name of SERVERS) {
-      const more = `server_name: ${name}\nhttp: "${hosts.ip(name)}:8222"\ncluster { name: test, listen: "${hosts.ip(name)}:6222", routes: [${routes}] }`;
+      const more = `server_name: ${name}\n${NATS_AUTHORIZATION}\nhttp: "${hosts.ip(name)}:8222"\ncluster { name: test, listen: "${hosts.ip(name)}:6222", routes: [${routes}] }`;
       this.servers.push(
         await NatsServer.start(more, 4222, { ip: hosts.ip(name), program: hosts.program(name, 'nats-server') }),
       );
@@ -132,7 +132,13 @@ class PartitionedCluster implements AsyncDisposable {
 
   private async add(node: string, source: string): Promise<void> {
     const address = `tcp://${this.hosts.ip(node)}:7400`;
-    const cluster = { name: 'test', node, nats: this.servers.map(({ url }) => url), address, alone: 'stop' as const };
+    const cluster = {
+      name: 'test',
+      node,
+      nats: this.servers.map(({ url }) => withLogin(url)),
+      address,
+      alone: 'stop' as const,
+    };
     // The long patience keeps session timeouts from resolving a partition.
     const session = { heartbeat: '500ms', patience: '1h' };
     // The test connects through a Unix socket, which works across network namespaces.

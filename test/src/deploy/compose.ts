@@ -12,6 +12,7 @@ export interface ComposeService {
   readonly build?: object;
   readonly command: readonly string[] | null;
   readonly environment?: Readonly<Record<string, string>>;
+  readonly env_file?: readonly { readonly path: string }[];
   readonly configs?: readonly Mount[];
   readonly secrets?: readonly Mount[];
   readonly volumes?: readonly Mount[];
@@ -23,8 +24,8 @@ export interface ComposeFile {
   readonly configs: Readonly<Record<string, { readonly file: string }>>;
 }
 
-/** Validates a file with Docker Compose, and returns it with its anchors, defaults and paths resolved. */
+/** Validates a file with Docker Compose, and returns it with its anchors, defaults and paths resolved. No `env_file` is read. */
 export function composeFile(path: string): ComposeFile {
-  const args = ['--file', path, 'config', '--format', 'json'];
+  const args = ['--file', path, 'config', '--no-env-resolution', '--format', 'json'];
   return JSON.parse(execFileSync(DOCKER_COMPOSE, args, { cwd: root, encoding: 'utf8' }));
 }

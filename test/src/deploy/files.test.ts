@@ -89,7 +89,8 @@ test("the image's entry point runs the shipped configuration and receives signal
 
 test('each pod of the StatefulSet gets its own node name and address from one file', () => {
   const [, file] = /trunkline\.json: \|\n(.*?)\n---/s.exec(read('deploy/kubernetes.yaml'))!;
-  const readKeyFile = (path: string) => (path.endsWith('/nats-url') ? 'nats://nats:4222' : 'a-long-enough-token');
+  const readKeyFile = (path: string) =>
+    path.endsWith('/nats-url') ? 'nats://trunkline:secret@nats:4222' : 'a-long-enough-token';
   for (const pod of ['trunkline-0', 'trunkline-2']) {
     const options = { baseDirectory: '/etc/trunkline', readKeyFile, environment: { POD_NAME: pod } };
     const { node, address } = parseConfiguration(new TextEncoder().encode(file), options).configuration.cluster!;
@@ -107,7 +108,7 @@ test('each node of the Compose cluster is listed as a home and reaches the NATS 
     const options = {
       baseDirectory: '/',
       readKeyFile: () => 'a-long-enough-token',
-      environment: { TRUNKLINE_NODE: name },
+      environment: { TRUNKLINE_NODE: name, NATS_PASSWORD: 'secret' },
     };
     const { cluster } = parseConfiguration(
       new TextEncoder().encode(read('deploy/cluster/trunkline.json')),
@@ -116,15 +117,21 @@ test('each node of the Compose cluster is listed as a home and reaches the NATS 
     assert.deepEqual([cluster!.node, cluster!.homes, cluster!.replicas], [name, nodes, 3]);
     assert.deepEqual(
       cluster!.servers,
-      servers.map((server) => `nats://${server}:4222`),
+      servers.map((server) => `nats://trunkline:secret@${server}:4222`),
     );
   }
 });
 
 test('the shipped configurations accept the host names that their clients use', () => {
   const [, manifest] = /trunkline\.json: \|\n(.*?)\n---/s.exec(read('deploy/kubernetes.yaml'))!;
-  const environment = { POD_NAME: 'trunkline-1', POD_NAMESPACE: 'shop', TRUNKLINE_NODE: 'node2' };
-  const readKeyFile = (path: string) => (path.endsWith('/nats-url') ? 'nats://nats:4222' : 'a-long-enough-token');
+  const environment = {
+    POD_NAME: 'trunkline-1',
+    POD_NAMESPACE: 'shop',
+    TRUNKLINE_NODE: 'node2',
+    NATS_PASSWORD: 'secret',
+  };
+  const readKeyFile = (path: string) =>
+    path.endsWith('/nats-url') ? 'nats://trunkline:secret@nats:4222' : 'a-long-enough-token';
   for (const [file, names] of [
     [manifest!, ['trunkline', 'trunkline.shop.svc.cluster.local', 'trunkline-1.trunkline-nodes']],
     [read('deploy/trunkline.json'), ['trunkline']],

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { parseEnv } from 'node:util';
+import { root } from '../docs/repository.js';
 import type { RunningCommand } from '../support/command.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -12,11 +15,20 @@ export const CONTAINERS = requires('docker-compose', 'nats-server-current', 'net
 export const DISPATCHER = [...TRUNKLINE, ...argumentsOf('CMD')];
 const LIMIT = 120_000;
 
+/** Returns new contents of `nats.env`. */
+export const natsVariables = () =>
+  parseEnv(execFileSync('sh', ['deploy/cluster/nats-env.sh'], { cwd: root, encoding: 'utf8' })) as Record<
+    string,
+    string
+  >;
+
 /** Returns the containers that `deploy/cluster/compose.yaml` describes. */
-export function composeContainers(): Record<string, Container> {
+export function composeContainers(variables = natsVariables()): Record<string, Container> {
   const { services, configs } = composeFile('deploy/cluster/compose.yaml');
   const entries = Object.entries(services).map(([name, service]) => {
-    const { build, command, environment = {}, secrets = [], tmpfs = [] } = service;
+    const { build, command, secrets = [], tmpfs = [] } = service;
+    const hasVariables = service.env_file?.some(({ path }) => path.endsWith('/secrets/nats.env'));
+    const environment = { ...(hasVariables && variables), ...service.environment };
     const mounts = (kind: string) => (service.volumes ?? []).filter(({ type }) => type === kind);
     const volumes = mounts('volume');
     const files = Object.fromEntries([

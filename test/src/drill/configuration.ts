@@ -1,3 +1,4 @@
+import { NATS_AUTHORIZATION, withLogin } from '../support/nats-server.js';
 import { SECRET } from '../support/shared-secret.js';
 import { BASE_PATH, PORTS, TOKEN } from './app/settings.js';
 import { CENTRALS, CROWD, type Deployment, NATS_FRONTEND, NATS_SERVERS, RANGE_EDGE } from './deployments.js';
@@ -10,6 +11,8 @@ import { sourcesAt } from './workloads/sources.js';
 export const MEMORY_LIMIT_MIB = 256;
 
 type IpOf = (machine: string) => string;
+
+const natsUrl = (host: string): string => withLogin(`nats://${host}:4222`);
 
 /**
  * Returns a dispatcher's file. Its timings are the defaults, except for the shutdown of nodes, which follows `deploy/cluster`.
@@ -34,9 +37,9 @@ export function dispatcherFile(
   // Only the edge can move a stream to a provider at the other central dispatcher.
   const range = [{ code: '1000-1999', providers: relays, keep: 'last', linger: '30s', failoverAfter: '1s' }];
   const atEdge = { edge: relayed, [RANGE_EDGE]: range }[name];
-  const nats = NATS_SERVERS.map((server) => `nats://${ip(server)}:4222`);
+  const nats = NATS_SERVERS.map((server) => natsUrl(ip(server)));
   const routes = hasPlatform
-    ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [`nats://${dnsName(NATS_FRONTEND)}:4222`], replicas: 3 }
+    ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [natsUrl(dnsName(NATS_FRONTEND))], replicas: 3 }
     : { address: address(name), nats };
   const http = `${ip(name)}:${PORTS.http}`;
   return JSON.stringify({
@@ -71,6 +74,7 @@ export function dispatcherFile(
 export const natsFile = (name: string, { hasPlatform = false }: Deployment, ip: IpOf): string => `
 server_name: ${name}
 listen: "${ip(name)}:4222"
+${NATS_AUTHORIZATION}
 jetstream { store_dir: "${name}-data", sync_interval: always }
 cluster {
   name: drill

@@ -5,11 +5,12 @@ import { connect } from '@nats-io/transport-node';
 import { spans, WHOLE_SHARE } from '../../../dispatcher/dist/cluster/membership/owner-table.js';
 import { LEASE_KEY } from '../../../dispatcher/dist/cluster/nats/lease-bucket.js';
 import type { Lease } from '../../../dispatcher/dist/cluster/ports.js';
+import { NATS_LOGIN } from '../support/nats-server.js';
 import { until } from '../support/wait.js';
 
 const LIMIT_MS = 60_000;
 const [server, code, ...nodes] = process.argv.slice(2) as [string, string, ...string[]];
-const connection = await connect({ servers: server });
+const connection = await connect({ servers: server, ...NATS_LOGIN });
 const { streams } = await jetstreamManager(connection);
 
 async function isFullMember(node: string): Promise<boolean> {

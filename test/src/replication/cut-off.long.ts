@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Hosts } from '../cluster/hosts.js';
 import { CERTIFICATE, haproxyArguments } from '../deploy/proxy-process.js';
-import { NatsServer } from '../support/nats-server.js';
+import { NATS_AUTHORIZATION, NatsServer, withLogin } from '../support/nats-server.js';
 import { ProcessSystem } from '../support/process-system.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -23,7 +23,7 @@ async function startNode(hosts: Hosts, node: string, nats: string): Promise<Proc
   const configuration = {
     listen: [`ipc://${join(hosts.folder, `${node}.socket`)}`, address],
     session: {},
-    cluster: { name: 'test', node, nats: [nats], address, home: NODES, replicas: 1, maxLogBytes: '64MiB' },
+    cluster: { name: 'test', node, nats: [withLogin(nats)], address, home: NODES, replicas: 1, maxLogBytes: '64MiB' },
     http: { address: `${hosts.ip(node)}:7480`, hosts: ['localhost'], basePath: '/bus' },
     trustedProxies: [hosts.ip('clients')],
     tokens: [TOKEN],
@@ -42,7 +42,7 @@ for (const role of ['standby', 'home']) {
     requires('network-namespaces', 'nats-server', 'haproxy'),
     async (t) => {
       using hosts = new Hosts([...NODES, 'nats', 'clients']);
-      await using nats = await NatsServer.start('', 4222, {
+      await using nats = await NatsServer.start(NATS_AUTHORIZATION, 4222, {
         ip: hosts.ip('nats'),
         program: hosts.program('nats', 'nats-server'),
       });

@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import { Hosts } from '../cluster/hosts.js';
 import { binary, repository } from '../support/command.js';
 import { SeededRandom } from '../support/memory-link.js';
-import { NatsServer } from '../support/nats-server.js';
+import { NATS_AUTHORIZATION, NATS_LOGIN, NatsServer, withLogin } from '../support/nats-server.js';
 import { ProcessSystem } from '../support/process-system.js';
 import { CURRENT_NATS, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
@@ -60,11 +60,11 @@ class FaultyCluster implements AsyncDisposable {
     const routes = SERVERS.map((name) => `nats://${hosts.ip(name)}:6222`);
     for (const name of SERVERS) {
       const ip = hosts.ip(name);
-      const more = `server_name: ${name}\nhttp: "${ip}:8222"\ncluster { name: test, listen: "${ip}:6222", routes: [${routes}] }`;
+      const more = `server_name: ${name}\n${NATS_AUTHORIZATION}\nhttp: "${ip}:8222"\ncluster { name: test, listen: "${ip}:6222", routes: [${routes}] }`;
       const program = hosts.program(name, process.env.NATS_SERVER ?? CURRENT_NATS);
       this.servers.set(name, await NatsServer.start(more, 4222, { ip, program }));
     }
-    const nats = [...this.servers.values()].map(({ url }) => url);
+    const nats = [...this.servers.values()].map(({ url }) => withLogin(url));
     for (const node of NODES) {
       const address = `tcp://${hosts.ip(node)}:7400`;
       const configuration = {
@@ -112,7 +112,7 @@ class FaultyCluster implements AsyncDisposable {
 
   /** Purges or deletes the stream of the log, as the `nats` command would. */
   private async onLog(verb: 'PURGE' | 'DELETE'): Promise<void> {
-    const script = `const nats = await (await import('@nats-io/transport-node')).connect({ servers: process.argv[1] });
+    const script = `const nats = await (await import('@nats-io/transport-node')).connect({ servers: process.argv[1], ...${JSON.stringify(NATS_LOGIN)} });
       const { success, error } = (await nats.request(process.argv[2], '', { timeout: 10000 })).json();
       process.exit(success || error.err_code === 10059 ? 0 : 1);`;
     const { url } = this.servers.get(this.pick(SERVERS))!;

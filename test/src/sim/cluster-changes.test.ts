@@ -210,7 +210,7 @@ test('a displaced node sends its clients away and leaves the lease of its succes
   const { lease, revision } = system.log.newest('b')!;
   const successor = system.log.append('b', { ...lease!, incarnation: 'next', key: 'next', addresses: [] }, revision);
   await system.wait(2000);
-  assert.deepEqual([old.isDisplaced, old.isMember, events.at(-1)], [true, false, 'x']);
+  assert.deepEqual([old.cluster!.membership.displaced, old.isMember, events.at(-1)], [true, false, 'x']);
   assert.equal([...old.peers.values()].filter(({ requests }) => requests.size > 0).length, 0);
   await system.stop('b');
   assert.equal(system.log.newest('b')!.revision, successor);

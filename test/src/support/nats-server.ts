@@ -15,6 +15,12 @@ export const NATS_RELEASES = [
   { name: 'current NATS', requirement: 'nats-server-current', host: { ...HERE, program: CURRENT_NATS } },
 ] as const;
 
+/** A node with authentication refuses a server outside loopback that has no password. */
+export const NATS_LOGIN = { user: 'trunkline', pass: 'a-password-for-tests' };
+/** The line of a server's configuration file that requires `NATS_LOGIN`. */
+export const NATS_AUTHORIZATION = `authorization { user: ${NATS_LOGIN.user}, password: "${NATS_LOGIN.pass}" }`;
+export const withLogin = (url: string): string => url.replace('//', `//${NATS_LOGIN.user}:${NATS_LOGIN.pass}@`);
+
 /** A nats-server process with JetStream, on a free port and with a temporary store folder. */
 export class NatsServer implements AsyncDisposable {
   private readonly folder = mkdtempSync(join(tmpdir(), 'trunkline-nats-'));

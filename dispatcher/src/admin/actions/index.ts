@@ -2,6 +2,7 @@ import { brokerActions } from '../amqp/actions.js';
 import { instanceInput } from '../input.js';
 import { type Action, atBroker } from '../operation.js';
 import { findSession } from '../views/sessions.js';
+import { acceptStore } from './accept-store.js';
 import { backupActions } from './backup.js';
 import { invalidate } from './invalidate.js';
 import { kickCredential, kickUser } from './kick-user.js';
@@ -32,6 +33,7 @@ export const actions: Readonly<Record<string, Action>> = {
   reload,
   invalidate,
   resumeSource,
+  acceptStore,
   kickUser,
   kickCredential,
   ...queueActions,

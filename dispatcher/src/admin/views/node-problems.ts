@@ -21,7 +21,7 @@ const byState: Partial<Record<NodeState['state'], Description>> = {
     'The node subscribes to no provider until it joins. Check that NATS is reachable and has JetStream enabled.',
   ],
 };
-const MIXED_VERSIONS = 'The node joins by itself once the nodes of the other major version have stopped.';
+const OBSTRUCTED = 'The node serves no streams meanwhile, and joins by itself once the cause is removed.';
 const SILENT: Description = ['is not responding', 'All totals and lists exclude this node.'];
 const DIFFERS: Description = [
   'has different services, access rules or queue home nodes',
@@ -39,7 +39,7 @@ const HOME_DOWN: Description = [
 export function nodeProblems({ cluster, homes }: AdminContext, silent: ReadonlySet<string>, at: Moment): Trouble[] {
   const nodes = cluster?.nodes() ?? [];
   const problems = nodes.flatMap(({ node, state, since, differs, obstacle }) => {
-    if (obstacle !== undefined) return [problemOf(node, [`cannot join the cluster: ${obstacle}`, MIXED_VERSIONS], 0)];
+    if (obstacle !== undefined) return [problemOf(node, [`cannot join the cluster: ${obstacle}`, OBSTRUCTED], 0)];
     const isGone = state === 'lost' || state === 'left';
     const lesser = silent.has(node) ? SILENT : differs ? DIFFERS : undefined;
     const words = isGone && homes.others.has(node) ? HOME_DOWN : (byState[state] ?? lesser);

@@ -19,6 +19,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   key: isText,
   table: isText,
   access: isText,
+  terms: optional(isTerms),
   version: isText,
   commit: optional(isText),
   replica: optional(isReplicaStatus),
@@ -46,6 +47,12 @@ function isTexts(value: unknown): boolean {
 
 function isRanges(value: unknown): boolean {
   return Array.isArray(value) && value.length % 2 === 0 && value.every(isCount);
+}
+
+function isTerms(value: unknown): boolean {
+  if (!isObject(value)) return false;
+  const { authenticates, homes, placed, unplaced } = value;
+  return typeof authenticates === 'boolean' && isTexts(homes) && isRanges(placed) && isRanges(unplaced);
 }
 
 function isBarriers(value: unknown): boolean {

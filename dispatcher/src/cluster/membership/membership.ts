@@ -52,8 +52,10 @@ export interface MembershipOptions {
   readonly onLost?: (lease: Lease) => void;
   /** Called when this node becomes a member, before it serves a stream. */
   readonly onJoined?: (isRejoin: boolean) => void;
-  /** Called when another process has taken this node's name. */
-  readonly onDisplaced?: () => void;
+  /** Called when another process has taken this node's name, or this node is refused. */
+  readonly onExcluded?: () => void;
+  /** Says why this node must not join the holders of the given leases, or returns an empty string. */
+  readonly refusalAmong?: (others: readonly Lease[]) => string;
 }
 
 /**
@@ -86,6 +88,8 @@ export class Membership implements LeaseEvents, TimerOwner {
   private connected = false;
   /** Whether another process holds a lease under this node's name. */
   displaced = false;
+  /** Why this node must not join although it could, or an empty string. */
+  refusal = '';
   private hasJoined = false;
   /** The leases of the other nodes before the lease store was reloaded, kept until this node has joined again. */
   private beforeReset: readonly Lease[] = [];
@@ -219,6 +223,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   }
 
   private ownersChanged(): void {
+    this.reviewRefusal();
     if (!this.pending) this.acted = Math.max(this.acted, this.revision - 1);
     this.pending = true;
     this.changes++;
@@ -282,6 +287,12 @@ export class Membership implements LeaseEvents, TimerOwner {
   private receivedOwn(lease: Lease | undefined): void {
     if (lease !== undefined && lease.incarnation === this.own.incarnation) {
       if (this.state !== 'joining') return;
+      // Of two nodes that disagree and join at once, the one with the later lease has read the other's by now.
+      this.reviewRefusal();
+      if (this.refusal !== '') {
+        void this.own.remove();
+        return;
+      }
       this.options.onJoined?.(this.hasJoined);
       this.move('member');
       this.hasJoined = true;
@@ -310,9 +321,9 @@ export class Membership implements LeaseEvents, TimerOwner {
     const displaced = this.hasJoined && lease !== undefined && !this.own.isWrittenHere(lease);
     if (displaced === this.displaced) return;
     this.displaced = displaced;
-    const { log, cluster, onDisplaced } = this.options;
+    const { log, cluster, onExcluded } = this.options;
     const { node, members } = cluster;
-    members.setDisplaced?.(displaced);
+    members.setDisplaced?.(this.isExcluded);
     if (!displaced) {
       log.info({ node }, 'the name of this node is free again: rejoining');
       return;
@@ -322,7 +333,30 @@ export class Membership implements LeaseEvents, TimerOwner {
       'another dispatcher has the name of this node, which now serves nothing: use unique node names',
     );
     this.own.end();
-    onDisplaced?.();
+    onExcluded?.();
+  }
+
+  /** Whether this node is displaced or refused, and therefore keeps away from the other nodes. */
+  get isExcluded(): boolean {
+    return this.displaced || this.refusal !== '';
+  }
+
+  /** Returns whether the refusal has changed. A member is never refused, so that a rolling reload can finish. */
+  private reviewRefusal(): boolean {
+    if (this.state !== 'joining' || !this.complete) return false;
+    return this.refuse(this.options.refusalAmong?.([...this.nodes.others()]) ?? '');
+  }
+
+  /** Keeps this node out for a reason, or lets it join if that is empty. Returns whether the reason has changed. */
+  refuse(reason: string): boolean {
+    if (reason === this.refusal) return false;
+    const { log, cluster, onExcluded } = this.options;
+    this.refusal = reason;
+    cluster.members.setDisplaced?.(this.isExcluded);
+    if (reason === '') return true;
+    log.error({ failure: 'cluster', error: reason }, 'not joining the cluster');
+    onExcluded?.();
+    return true;
   }
 
   /**
@@ -337,7 +371,7 @@ export class Membership implements LeaseEvents, TimerOwner {
   }
 
   private join(): void {
-    if (!this.complete || !this.connected || this.pending || this.displaced) return;
+    if (!this.complete || !this.connected || this.pending || this.isExcluded) return;
     if (this.own.incarnation !== '' || this.now() < this.joinsAfter) return;
     const { random } = this.options.context;
     this.own.begin(hexText(random.bytes(8)), this.firstShare());
@@ -431,6 +465,7 @@ export class Membership implements LeaseEvents, TimerOwner {
     // After a process pause, the lease renewals of other nodes are still unread. Do not evict those nodes.
     if (this.fence.tick(now)) this.nodes.restartTimeouts();
     this.checkFence(now);
+    if (this.reviewRefusal()) this.ownersChanged();
     this.join();
     this.own.tick(!this.past.waiting);
     if (now >= this.leavesUntil) this.finishLeaving();

@@ -8,6 +8,7 @@ import type {
   TlsOptions,
 } from '@nats-io/transport-node';
 import type { Log } from '@trunkline/proto';
+import { usesTls } from '../../routing/nats-servers.js';
 import { bytesReceived, connectClient } from './client-internals.js';
 import { readCredentials } from './credentials.js';
 
@@ -66,6 +67,8 @@ export class NatsConnection {
   client: NatsClient | undefined = undefined;
   /** Further pings that the server may leave unanswered, because they wait behind a large message. */
   sparePings = 0;
+  /** Whether every server has failed once before the first connection. */
+  hasFailed = false;
   private current: NatsClient | undefined = undefined;
   private readonly users: NatsUser[] = [];
   /** Message handlers by subject. */
@@ -230,6 +233,7 @@ export class NatsConnection {
   /** Runs one NATS client, which reconnects automatically. Resolves when the client closes. */
   private async connectOnce(): Promise<void> {
     const client = await connectClient(await this.clientOptions(), (server, reason) => this.logFailure(server, reason));
+    this.hasFailed = client === undefined;
     if (client === undefined) return;
     if (this.closing.signal.aborted) {
       await client.close();
@@ -280,7 +284,7 @@ export class NatsConnection {
       ...(credentialsFile && { authenticator: credsAuthenticator(() => readCredentials(credentialsFile)) }),
       ...(user === undefined ? {} : { user, pass: pass ?? '' }),
       ...(token === undefined ? {} : { token }),
-      ...((tls !== undefined || urls.some(({ secure }) => secure)) && { tls: tlsOf(tls) }),
+      ...(usesTls(this.options) && { tls: tlsOf(tls) }),
     };
   }
 
@@ -350,7 +354,6 @@ function tlsOf({ caFile, certificateFile, keyFile }: NatsTls = {}): TlsOptions {
 
 interface ServerUrl {
   readonly server: string;
-  readonly secure: boolean;
   readonly user?: string;
   readonly pass?: string;
   readonly token?: string;
@@ -358,8 +361,8 @@ interface ServerUrl {
 
 /** Splits a NATS URL into address and credentials, because the client does not accept credentials in the address. */
 function parseServerUrl(text: string): ServerUrl {
-  const { protocol, host, username, password } = new URL(text);
-  const place = { server: host, secure: protocol === 'tls:' };
+  const { host, username, password } = new URL(text);
+  const place = { server: host };
   if (username === '') return place;
   const name = decodeURIComponent(username);
   return password === '' ? { ...place, token: name } : { ...place, user: name, pass: decodeURIComponent(password) };

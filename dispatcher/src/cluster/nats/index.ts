@@ -1,12 +1,18 @@
 import { type LinkEvents, type Log, type Transport, TrunklineError } from '@trunkline/proto';
 import type { ClusterDefinition } from '../../routing/configuration.js';
+import { isRemoteServer } from '../../routing/nats-servers.js';
 import { buildCommit, dispatcherVersion } from '../../version.js';
 import type { ClusterOptions } from '../ports.js';
+import { previewCluster } from './bucket-visit.js';
 import { NatsClaimStore } from './claim-store.js';
 import { NatsConnection } from './connection.js';
 import { NatsLeaseStore } from './lease-store.js';
+import { OpenServerCheck } from './open-server-check.js';
 import { PartitionCheck } from './partition-check.js';
 import { NATS, NatsTransport } from './transport.js';
+
+/** Time for which a silent server delays the start, as a fraction of the lease. */
+const CHECK_TIMEOUT = 1 / 10;
 
 /** The NATS-based lease store and transport that a dispatcher needs to join a cluster. */
 export interface ClusterRuntime {
@@ -24,10 +30,19 @@ export interface ClusterRuntime {
 
 /**
  * Starts connecting to NATS in the background.
- * @throws TrunklineError CONFIG_INVALID if the NATS client packages are not installed.
+ * @throws TrunklineError CONFIG_INVALID if the NATS client packages are not installed, or if NATS is open to anyone.
  */
-export async function openCluster(definition: ClusterDefinition, others: Transport, log: Log): Promise<ClusterRuntime> {
+export async function openCluster(
+  definition: ClusterDefinition,
+  others: Transport,
+  log: Log,
+  refusesOpenNats = false,
+): Promise<ClusterRuntime> {
   await loadClient();
+  const remote = definition.servers.filter(isRemoteServer);
+  const check = refusesOpenNats && remote.length > 0 ? new OpenServerCheck(definition, remote) : undefined;
+  await check?.run(Math.ceil(definition.lease * CHECK_TIMEOUT));
+  if (check?.obstacle) throw new TrunklineError('CONFIG_INVALID', check.obstacle);
   const { name, node, address, lease, grace, alone } = definition;
   const connect = (purpose: string) => new NatsConnection({ ...definition, purpose }, name, node, log);
   // Leases have a connection of their own, so that a renewal never waits behind responses.
@@ -43,8 +58,9 @@ export async function openCluster(definition: ClusterDefinition, others: Transpo
       node,
       version: dispatcherVersion,
       commit: buildCommit,
-      members: new NatsLeaseStore(leases, definition, log, (isDisplaced) => data.mute(isDisplaced)),
       claims,
+      members: new NatsLeaseStore(leases, definition, log, (isDisplaced) => data.mute(isDisplaced), check),
+      preview: () => previewCluster(definition),
       listen: [here],
       addresses: address === undefined ? [here] : [address, here],
       lease,

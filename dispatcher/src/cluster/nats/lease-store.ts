@@ -15,8 +15,10 @@ import type { BucketReplicas } from './bucket.js';
 import { BucketWatch, parseMetadata } from './bucket-watch.js';
 import type { NatsConnection } from './connection.js';
 import { LEASE_KEY, LeaseBucket, RECORD_KEY } from './lease-bucket.js';
+import type { OpenServerCheck } from './open-server-check.js';
 import { Presence } from './presence.js';
 import { RecordAges } from './record-ages.js';
+import { BucketStoreIds } from './store-ids.js';
 import { VersionGate } from './version-gate.js';
 
 /**
@@ -61,6 +63,7 @@ export class NatsLeaseStore implements LeaseStore {
     put: (record) => this.putRecord(record),
     isOld: (id) => this.resultAges.isOld(id),
   };
+  readonly stores = new BucketStoreIds((key, id, revision) => this.putText(key, id, revision));
   private readonly ages = new RecordAges();
   private readonly resultAges = new RecordAges();
   private resultEvents: RecordEvents | undefined = undefined;
@@ -106,6 +109,7 @@ export class NatsLeaseStore implements LeaseStore {
     replicas: BucketReplicas,
     private readonly log: Log,
     private readonly onDisplaced: (isDisplaced: boolean) => void = () => {},
+    private readonly openServers?: OpenServerCheck,
   ) {
     this.bucket = new LeaseBucket(connection.cluster, replicas, log);
     this.presence = new Presence(connection, (node) => this.events?.onAbsent(node));
@@ -129,7 +133,7 @@ export class NatsLeaseStore implements LeaseStore {
   }
 
   get obstacle(): string {
-    return this.gate?.obstacle ?? '';
+    return this.openServers?.obstacle || (this.gate?.obstacle ?? '');
   }
 
   setDisplaced(isDisplaced: boolean): void {
@@ -267,6 +271,7 @@ export class NatsLeaseStore implements LeaseStore {
       return;
     }
     const key = message.subject.slice(this.bucket.subjects.length);
+    this.stores.received(key, metadata.revision, message.data, this.watch.complete);
     if (key.startsWith(RECORD_KEY)) this.receivedRecord(message);
     else this.receivedLease(key, metadata.revision, message);
     if (this.isAdmitted && this.obstacle !== '') this.reload('a node of another major version has written a lease');
@@ -325,6 +330,7 @@ export class NatsLeaseStore implements LeaseStore {
   private async admit(): Promise<void> {
     const { gate, manager, reader } = this;
     try {
+      if (this.openServers !== undefined && !(await this.isProtected(this.openServers, reader))) return;
       while (gate?.isOpen === false) {
         await gate.advance(manager!, this.watch.revision);
         if (gate.obstacle !== '') await sleep(gate.isEvicting ? WATCH_POLL_MS : GATE_POLL_MS);
@@ -335,6 +341,17 @@ export class NatsLeaseStore implements LeaseStore {
       return;
     }
     if (!this.isAdmitted) this.connection.guard(() => this.admitted());
+  }
+
+  /** Waits until NATS refuses anonymous clients, because a lease has the node's key. Returns false if the watch has ended. */
+  private async isProtected(check: OpenServerCheck, reader: number): Promise<boolean> {
+    for (let logged = ''; reader === this.reader; await sleep(this.timeout, undefined, { ref: false })) {
+      if (await check.allows(this.client!, this.timeout)) return reader === this.reader;
+      const error = check.obstacle || 'no server in "cluster.nats" has shown yet that it refuses anonymous clients';
+      if (error !== logged) this.log.error({ error }, 'not joining the cluster');
+      logged = error;
+    }
+    return false;
   }
 
   private admitted(): void {
@@ -353,6 +370,7 @@ export class NatsLeaseStore implements LeaseStore {
     this.isAdmitted = false;
     this.ages.clear();
     this.resultAges.clear();
+    this.stores.clear();
     this.removals.clear();
     this.presence.nodes.clear();
     this.recordEvents?.onReset();
@@ -365,6 +383,7 @@ export class NatsLeaseStore implements LeaseStore {
   async write(lease: Lease, previous: number): Promise<number> {
     const revision = await this.put(LEASE_KEY + lease.node, writeLease(lease), previous, false);
     this.gate?.ownLeaseWritten(revision);
+    if (previous > 0) this.stores.refresh();
     if (previous === 0 && this.isAdmitted) this.bucket.confirm(this.manager!).catch(() => {});
     return revision;
   }
@@ -401,11 +420,16 @@ export class NatsLeaseStore implements LeaseStore {
     return seq;
   }
 
-  private async putRecord(record: SavedRecord): Promise<void> {
+  private putRecord(record: SavedRecord): Promise<void> {
+    return this.putText(RECORD_KEY + record.id, JSON.stringify(record));
+  }
+
+  private async putText(key: string, text: string, revision?: number): Promise<void> {
     const { writer, client } = this;
     if (writer === undefined || client === undefined) throw new Error('no connection to NATS');
-    const subject = this.connection.writeSubjectOf(this.bucket.subjects + RECORD_KEY + record.id);
-    await writer.publish(subject, JSON.stringify(record), { timeout: this.timeout });
+    const subject = this.connection.writeSubjectOf(this.bucket.subjects + key);
+    const condition = revision !== undefined && { expect: { lastSubjectSequence: revision } };
+    await writer.publish(subject, text, { timeout: this.timeout, ...condition });
   }
 
   /** Handles a failed write that expected the given revision of a node's key. */

@@ -2,7 +2,7 @@ import type { SavedRecord } from '../../sources/records.js';
 import { MAX_BYTES } from './lease-bucket.js';
 
 /** Upper bound of what NATS stores per entry besides its data, in bytes. */
-const ENTRY_OVERHEAD = 300;
+export const ENTRY_OVERHEAD = 300;
 
 /** Measures how much has been written to the lease bucket since each record, because a full bucket drops its oldest entries. */
 export class RecordAges {

@@ -16,7 +16,7 @@ import { SendQueue } from '../rpc/send-queue.js';
 import { proxyGreeting, type QueueProxy } from './proxy.js';
 import { ProxyMove } from './proxy-move.js';
 import { DRAIN_CALL, RemoteConsumer } from './remote-consumer.js';
-import { RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
+import { nameRun, RemotePublishers, sendAgain, unavailableMessage } from './remote-publishers.js';
 
 /**
  * Proxies one client to the node that stores the client's queues (the home node). The session uses the client's
@@ -45,10 +45,16 @@ export class HomeSession implements QueueProxy, NodeSessionEvents {
     private readonly peer: Peer,
     node: string,
     network: NodeNetwork,
+    nameOf: (code: number) => string,
   ) {
     const { instance } = peer.session.peer;
     this.home = new NodeSession(network, node, this, { ...proxyGreeting(peer, network), instance });
-    this.publishers = new RemotePublishers(peer, this.home);
+    this.publishers = new RemotePublishers(
+      peer,
+      this.home,
+      (code, name) => this.home.send(nameRun(code, name)),
+      nameOf,
+    );
   }
 
   get inFlightCount(): number {

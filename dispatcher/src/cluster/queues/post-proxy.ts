@@ -17,7 +17,7 @@ import type { Cargo, Turn } from '../rpc/link-sender.js';
 import { NodeSession, type NodeSessionEvents } from '../rpc/node-session.js';
 import type { QueuedRun } from '../rpc/send-queue.js';
 import { type Proxying, proxyGreeting, type QueueProxy } from './proxy.js';
-import { RemotePublishers } from './remote-publishers.js';
+import { nameRun, RemotePublishers } from './remote-publishers.js';
 
 /** Number of waiting posts that open their sessions in advance. The heartbeats of many more would fill a thin link. */
 const EARLY_SESSIONS = 64;
@@ -41,6 +41,8 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
   private runs: QueuedRun[] = [];
   /** The messages that have been passed to the session, until the first one is answered. */
   private sent: QueuedRun[] = [];
+  /** Names the queue. It precedes the messages of every turn, because they may reach another session. */
+  private name: QueuedRun | undefined = undefined;
   private heldSince: number | undefined = undefined;
   private turn: Turn | undefined = undefined;
   /** The `sequence` of the unanswered MARK, or 0. A reused session may still answer that of an earlier post. */
@@ -57,7 +59,10 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     readonly node: string,
     private readonly proxying: Proxying,
   ) {
-    this.publishers = new RemotePublishers(peer, this);
+    const onName = (code: number, name: string) => {
+      this.name ??= nameRun(code, name);
+    };
+    this.publishers = new RemotePublishers(peer, this, onName, proxying.nameOf);
   }
 
   get isUnavailable(): boolean {
@@ -136,7 +141,7 @@ export class PostProxy implements QueueProxy, NodeSessionEvents, Flushable {
     const home = this.connect();
     const runs = this.runs.splice(0);
     if (this.answered === 0) this.sent = this.sent.concat(runs);
-    for (const run of runs) home.send(run);
+    for (const run of [this.name!, ...runs]) home.send(run);
     if (!turn.needsMeasurement) return;
     this.mark = this.proxying.posts.nextMark();
     if (home.session !== undefined) this.sendMark(home.session);

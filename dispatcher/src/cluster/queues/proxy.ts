@@ -25,6 +25,8 @@ export interface Proxying {
   readonly pinned: PinnedPosts;
   readonly held: HeldPosts;
   readonly senders: LinkSenders;
+  /** Returns the name of a configured queue, or an empty string. */
+  readonly nameOf: (code: number) => string;
   /** The posts that are still on their way although their senders have left. */
   readonly abandoned: Set<{ finish(code: 'SHUTTING_DOWN'): void }>;
 }

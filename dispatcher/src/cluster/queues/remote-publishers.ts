@@ -1,7 +1,8 @@
-import { NO_SERVICE, OFFSET, payload, readU32, Type } from '@trunkline/proto/internal';
+import { NO_SERVICE, OFFSET, payload, readU32, singleMessage, Type } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import { describeNode } from '../../routing/queue-homes.js';
-import type { NodeSession } from '../rpc/node-session.js';
+import { type NodeSession, NodeType } from '../rpc/node-session.js';
+import type { QueuedRun } from '../rpc/send-queue.js';
 
 /**
  * Maximum number of (queue, publisher) pairs that one session may forward to one other node. A session that exceeds the
@@ -20,7 +21,15 @@ interface RemotePublisher {
   state: 'passing' | 'missed' | 'asked';
   /** Whether the publisher has been notified that the node that stores the queue is unavailable. */
   notified: boolean;
+  /** The name of the queue that the home has been told since the publisher was last `passing`. */
+  name: string | undefined;
 }
+
+/** Returns the message that tells a home which queue this node means by a code, ahead of publishes to it. */
+export const nameRun = (code: number, name: string): QueuedRun => ({
+  bytes: singleMessage({ type: NodeType.QUEUE, code }, new TextEncoder().encode(name)),
+  count: 1,
+});
 
 /**
  * Forwards one session's published messages to the node that stores the queue. Messages are not buffered while that
@@ -34,6 +43,9 @@ export class RemotePublishers {
   constructor(
     private readonly peer: Peer,
     private readonly home: Pick<NodeSession, 'node' | 'isUnavailable' | 'send'>,
+    /** Called before the first messages to a queue, and whenever the home may not know its current name. */
+    private readonly onName: (code: number, name: string) => void,
+    private readonly nameOf: (code: number) => string,
   ) {}
 
   /** @param bytes Consecutive messages from one publisher to one queue. */
@@ -43,17 +55,24 @@ export class RemotePublishers {
     this.published += count;
     const done = () => session.consume(bytes.length);
     if (this.home.isUnavailable) this.miss(publisher);
-    if (publisher.state === 'passing') this.home.send({ bytes, count, done });
+    if (publisher.state === 'passing') this.forward(publisher, { bytes, count, done });
     else done();
     if (this.publishers.size > MAX_PUBLISHERS) {
       session.close('LIMIT_EXCEEDED', `the session publishes to more than ${MAX_PUBLISHERS} queues`, true);
     }
   }
 
+  private forward(publisher: RemotePublisher, run: QueuedRun): void {
+    const name = this.nameOf(publisher.code);
+    if (name !== publisher.name) this.onName(publisher.code, name);
+    publisher.name = name;
+    this.home.send(run);
+  }
+
   private find(code: number, line: number): RemotePublisher {
     let publisher = this.publishers.get(`${code} ${line}`);
     if (publisher === undefined) {
-      publisher = { code, line, state: 'passing', notified: false };
+      publisher = { code, line, state: 'passing', notified: false, name: undefined };
       this.publishers.set(`${code} ${line}`, publisher);
     }
     return publisher;
@@ -112,7 +131,9 @@ export class RemotePublishers {
    */
   again(code: number, line: number): void {
     const publisher = this.publishers.get(`${code} ${line}`);
-    if (publisher?.state === 'asked') publisher.state = 'passing';
+    if (publisher?.state !== 'asked') return;
+    publisher.state = 'passing';
+    publisher.name = undefined;
   }
 }
 

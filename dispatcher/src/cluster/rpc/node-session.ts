@@ -42,6 +42,7 @@ export const NodeType = {
   STOP: 133,
   ACCESS: 134,
   MOVE: 135,
+  QUEUE: 136,
 } as const;
 
 /** Dependencies for connecting to other nodes. */

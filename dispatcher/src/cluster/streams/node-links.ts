@@ -22,14 +22,14 @@ export class NodeLinks {
 
   /** Opens links to new nodes and closes the links to departed nodes. */
   update(): void {
-    const { nodes, former, displaced } = this.membership;
+    const { nodes, former, isExcluded } = this.membership;
     for (const [node, link] of this.links) {
-      if (!displaced && nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
+      if (!isExcluded && nodes.get(node)?.lease.incarnation === link.lease.incarnation) continue;
       this.links.delete(node);
       if (former.hasLeft(node) && link.isInUse) this.retired.add(link);
       else link.close();
     }
-    for (const lease of displaced ? [] : nodes.others()) {
+    for (const lease of isExcluded ? [] : nodes.others()) {
       if (this.links.has(lease.node) || lease.addresses.length === 0) continue;
       this.links.set(lease.node, new NodeLink(lease, this.context()));
     }

@@ -9,6 +9,7 @@ export type SubjectKind = 'role' | 'service' | 'listener';
 /** What an acknowledgement of each finding can name. A finding without subjects concerns the whole file. */
 export const findingSubjects = {
   'no-authentication': [],
+  'open-nats': [],
   'literal-secret': [],
   unencrypted: ['listener'],
   'privileged-role': ['role'],
@@ -17,6 +18,8 @@ export const findingSubjects = {
   'endless-retries': ['service'],
   'shared-dead-letters': ['service'],
   'short-drain': ['service'],
+  'single-home': [],
+  'single-replica': [],
 } as const satisfies Record<string, readonly SubjectKind[]>;
 
 export type FindingName = keyof typeof findingSubjects;
@@ -46,8 +49,8 @@ const acknowledgement = section('', {
     nonEmpty('a name or a range of codes', ''),
   ),
   listener: nonEmpty(
-    '"http", "amqp" or an address in "listen"',
-    'The listener for which the finding is accepted: `"http"`, `"amqp"`, or an address in `listen`.',
+    '"http", "amqp", "nats" or an address in "listen"',
+    'The listener for which the finding is accepted: `"http"`, `"amqp"`, `"nats"`, or an address in `listen`.',
   ),
   reason: nonEmpty('a string', 'Why the finding is acceptable, for the readers of the file.'),
 }).having({

@@ -28,6 +28,8 @@ export interface Finding {
   readonly role?: string;
   readonly service?: Entry;
   readonly listener?: string;
+  /** Whether the file is invalid unless it acknowledges the finding. */
+  readonly isFatal?: boolean;
 }
 
 const rangeText = ({ from, to }: { readonly from: number; readonly to: number }) =>

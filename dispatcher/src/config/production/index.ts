@@ -1,19 +1,22 @@
 // `check --production`: the part of the production checklist that a file can show.
+import type { Configuration } from '../../routing/configuration.js';
 import type { JsonDocument } from '../document.js';
 import type { ConfigurationProblem } from '../problems.js';
 import { type Acknowledgement, findingSubjects, type SubjectKind, settledFindings } from './acknowledgements.js';
 import { endUserFindings } from './end-users.js';
 import { Entries, type Entry, type Finding, type ValidFile } from './finding.js';
 import { connectionFindings, listenersOf } from './listeners.js';
-import { drainFindings, queueFindings } from './services.js';
+import { NATS_LISTENER, natsFindings } from './nats.js';
+import { drainFindings, queueFindings, replicationFindings } from './services.js';
 
 /** Returns the findings that the file does not acknowledge, and warns of acknowledgements that name nothing. */
 export function findingsOf(document: JsonDocument, file: ValidFile): ConfigurationProblem[] {
   const { input, configuration } = file;
   const entries = new Entries(input);
-  const acknowledged = new Set((input.acknowledge ?? []).map((each) => `${each.finding} ${subjectOf(each)}`));
   const found = [
     ...connectionFindings(file),
+    ...natsFindings(configuration),
+    ...replicationFindings(configuration),
     ...endUserFindings(file, entries),
     ...queueFindings(configuration, entries),
     ...drainFindings(configuration, entries),
@@ -31,11 +34,28 @@ export function findingsOf(document: JsonDocument, file: ValidFile): Configurati
   warnOfUnknownSubjects(document, file, entries.all().flatMap(namesOf));
   return found.flatMap((finding) => {
     const ways = subjectsOf(finding);
-    if (ways.some((way) => acknowledged.has(`${way.finding} ${subjectOf(way)}`))) return [];
-    const message = `${finding.message}; or add ${JSON.stringify(ways[0])} to "acknowledge"`;
-    return { ...document.describe(finding.at, message), finding: finding.name };
+    if (ways.some((way) => isAcknowledged(way, input.acknowledge))) return [];
+    return { ...document.describe(finding.at, messageOf(finding, ways[0]!)), finding: finding.name };
   });
 }
+
+/** Reports the findings that stop a start unless they are acknowledged. */
+export function checkFatalFindings(
+  document: JsonDocument,
+  configuration: Configuration,
+  acknowledge?: readonly Acknowledgement[],
+): void {
+  for (const finding of natsFindings(configuration)) {
+    const way = { finding: finding.name, ...(finding.listener !== undefined && { listener: finding.listener }) };
+    if (finding.isFatal && !isAcknowledged(way, acknowledge)) document.report(finding.at, messageOf(finding, way));
+  }
+}
+
+export const isAcknowledged = (way: Acknowledgement, acknowledge: readonly Acknowledgement[] = []): boolean =>
+  acknowledge.some((each) => each.finding === way.finding && subjectOf(each) === subjectOf(way));
+
+const messageOf = ({ message }: Finding, way: Acknowledgement): string =>
+  `${message}; or add ${JSON.stringify(way)} to "acknowledge"`;
 
 const isSettled = ({ finding }: Acknowledgement) => settledFindings.some((name) => name === finding);
 
@@ -62,6 +82,7 @@ function warnOfUnknownSubjects(document: JsonDocument, { input, configuration }:
     ...(configuration.access?.roles ?? []).map(({ name }) => `role ${name}`),
     ...services.map((name) => `service ${name}`),
     ...listenersOf(configuration).map(({ listener }) => `listener ${listener}`),
+    ...(configuration.cluster === undefined ? [] : [`listener ${NATS_LISTENER}`]),
   ]);
   for (const [index, each] of (input.acknowledge ?? []).entries()) {
     if (known.has(subjectOf(each)) || isSettled(each)) continue;

@@ -4,6 +4,7 @@ import type { Path } from '../../options/json.js';
 import type { Configuration } from '../../routing/configuration.js';
 import { isOpen } from '../../routing/plan/clients.js';
 import type { Finding, ValidFile } from './finding.js';
+import { literalNatsSecrets } from './nats.js';
 
 interface Listener {
   /** The name by which an acknowledgement refers to it. */
@@ -66,8 +67,8 @@ export function* connectionFindings(file: ValidFile): Generator<Finding> {
     const message = `tokens and data reach this port from other machines without encryption: ${remedy}`;
     yield { name: 'unencrypted', at, listener, message };
   }
-  for (const [at, text] of secretsOf(file)) {
-    if (file.literalAt(text, at) !== text) continue;
+  const literal = secretsOf(file).flatMap(([at, text]) => (file.literalAt(text, at) === text ? [at] : []));
+  for (const at of [...literal, ...literalNatsSecrets(file)]) {
     const message = `the secret is written in the file: use a placeholder, such as \${NAME} or \${file:PATH}`;
     yield { name: 'literal-secret', at, message };
   }

@@ -30,6 +30,23 @@ export function* queueFindings({ queues, access }: Configuration, entries: Entri
   }
 }
 
+/** The findings about queues of a cluster that depend on one machine. */
+export function* replicationFindings({ cluster, queues }: Configuration): Generator<Finding> {
+  if (cluster === undefined) return;
+  const { home, homes, replicas } = cluster;
+  const nodes = new Set(queues.flatMap((queue) => queue.home ?? []));
+  if (home !== undefined && (homes?.length ?? 1) === 1) nodes.add(home);
+  if (nodes.size > 0) {
+    const remedy = 'list several nodes in "cluster.home", and give no queue a "home" of its own';
+    const message = `queues are unavailable while their only home (${[...nodes].join(', ')}) is down: ${remedy}`;
+    yield { name: 'single-home', at: ['cluster'], message };
+  }
+  if (homes !== undefined && replicas === 1) {
+    const message = 'the log of the replicated queues is on one NATS server: run three, and set "replicas" to 3';
+    yield { name: 'single-replica', at: ['cluster', 'replicas'], message };
+  }
+}
+
 export function* drainFindings({ services, drain }: Configuration, entries: Entries): Generator<Finding> {
   for (const definition of services) {
     const { name, deadline = 0, keep } = definition;

@@ -11,6 +11,8 @@ import type { RecordSet } from './record-set.js';
 export const POSITION_RECORD = 'log';
 /** The record with the random ID that a store gets when it is restored from a backup. */
 export const RESTORE_RECORD = 'restore';
+/** The record with the random ID by which a cluster recognizes the store of a home. Backups keep it. */
+export const IDENTITY_RECORD = 'identity';
 /** Maximum size of the parts of a split chunk, in bytes, unless a message is larger. Two fill a page of SQLite. */
 export const SPLIT_BYTES = 4000;
 

@@ -15,6 +15,10 @@ export interface Clients {
 /** Whether authentication is disabled, so that every client is admitted. */
 export const isOpen = ({ tokens, access }: Configuration): boolean => tokens.length === 0 && access === undefined;
 
+/** Whether clients must present a token or an allowed CURVE key. */
+export const requiresAuthentication = (configuration: Configuration): boolean =>
+  !isOpen(configuration) || configuration.curve?.allowedKeys !== undefined;
+
 /** Returns the names of the roles that a JWT can have. */
 export function claimableRoles({ roles, jwt }: AccessDefinition): string[] {
   const names = jwt === undefined ? [] : roles.map(({ name }) => name);

@@ -62,6 +62,11 @@ function changed(change: (file: File) => unknown): File {
   return file;
 }
 
+const clusterWith = (more: object) => ({
+  ...{ name: 'shop', node: 'a', nats: ['nats://127.0.0.1:4222'], home: ['a', 'b'], replicas: 3 },
+  ...more,
+});
+
 const customer = (file: File) => file.access.roles.customer;
 
 function insteadOfPerUser(file: File, options: object): void {
@@ -119,6 +124,19 @@ const mistakes: [string, (file: File) => unknown, string[], string][] = [
     '"deadLetter"',
   ],
   ['a deadline above drain', (file) => (file.drain = '19s'), ['short-drain'], '"drain"'],
+  [
+    'an open cluster on NATS without a password',
+    (file) => Object.assign(file, { access: undefined, services: [], cluster: clusterWith({ nats: ['tls://n1'] }) }),
+    ['no-authentication', 'open-nats'],
+    '"access"',
+  ],
+  [
+    'a single home',
+    (file) => (file.cluster = clusterWith({ home: 'a', replicas: 1 })),
+    ['single-home'],
+    '"cluster.home"',
+  ],
+  ['a log on one server', (file) => (file.cluster = clusterWith({ replicas: 1 })), ['single-replica'], '"replicas"'],
 ];
 
 test('a file without findings passes', async (t) => {
@@ -214,7 +232,7 @@ test('the findings are the same in a shell without the secrets', async (t) => {
   assert.deepEqual((await check(t, file, ['--production', '--without-secrets'])).found, ['short-drain']);
 });
 
-test('the shipped production files pass, and acknowledge only encryption', async (t) => {
+test('the shipped production files pass, and acknowledge only encryption and the home of a single machine', async (t) => {
   const [, manifest] = /trunkline\.json: \|\n(.*?)\n---/s.exec(read('deploy/kubernetes.yaml'))!;
   const variables = {
     POD_NAME: 'trunkline-0',
@@ -230,6 +248,47 @@ test('the shipped production files pass, and acknowledge only encryption', async
   for (const text of [manifest!, ...files]) {
     const { exit, found } = await checkText(t, text, ['--production', '--without-secrets']);
     assert.deepEqual([exit, found], [0, []]);
-    for (const { finding } of JSON.parse(text).acknowledge ?? []) assert.equal(finding, 'unencrypted');
+    const allowed = text === files.at(-1) ? 'single-home' : 'unencrypted';
+    for (const { finding } of JSON.parse(text).acknowledge ?? []) assert.equal(finding, allowed);
   }
+});
+
+const node = (cluster: object, more: object = {}) => ({ ...ready(), cluster: clusterWith(cluster), ...more });
+const LOGIN = `trunkline:\${file:secret}@`;
+
+test('NATS on another machine has the findings of a listener', async (t) => {
+  const found = async (...nats: string[]) => (await check(t, node({ nats }))).found;
+  assert.deepEqual(await found('nats://127.0.0.1:4222', 'nats://[::1]:4222', 'nats://localhost'), []);
+  assert.deepEqual(await found(`tls://${LOGIN}n1`, `nats://${LOGIN}n2`), []);
+  assert.deepEqual(await found(`nats://${LOGIN}127.0.0.1`, `nats://${LOGIN}n2`), ['unencrypted']);
+  for (const url of ['tls://trunkline:written@n1', 'tls://written@n1', `tls://trunkline:written@\${file:secret}`])
+    assert.deepEqual(await found(url), ['literal-secret'], url);
+  const acknowledge = [{ finding: 'unencrypted', listener: 'nats' }];
+  const { exit, warnings } = await check(t, node({ nats: [`nats://${LOGIN}n1`] }, { acknowledge }));
+  assert.deepEqual([exit, warnings], [0, []]);
+});
+
+test('a node with authentication needs credentials for NATS on another machine', async (t) => {
+  const nats = ['tls://n1:4222'];
+  assert.match((await check(t, node({ nats }), [])).found.join(), /NATS_PASSWORD.*add \{"finding":"open-nats"\}/);
+  assert.equal((await check(t, node({ nats }, { acknowledge: [{ finding: 'open-nats' }] }))).exit, 0);
+  assert.equal((await check(t, node({ nats, credentialsFile: 'secret' }))).exit, 0);
+});
+
+test('a node with CURVE needs TLS for NATS on another machine', async (t) => {
+  const keys = join(temporaryFolder(t), 'dispatcher');
+  assert.equal(await trunklineInProcess(t, ['keygen', '--out', keys]).exited, 0);
+  const curve = { publicKeyFile: `${keys}.public`, secretKeyFile: `${keys}.secret` };
+  const plain = { nats: [`nats://${LOGIN}n1`] };
+  assert.match((await check(t, node(plain, { curve }), [])).found.join(), /"curve" does not cover: use tls:/);
+  const acknowledge = [{ finding: 'unencrypted', listener: 'nats' }];
+  assert.equal((await check(t, node(plain, { curve, acknowledge }), [])).exit, 0);
+  assert.equal((await check(t, node({ nats: [`tls://${LOGIN}n1`] }, { curve }), [])).exit, 0);
+});
+
+test('a list of one home, and a queue with its own home, are single homes', async (t) => {
+  assert.deepEqual((await check(t, node({ home: ['a'] }))).found, ['single-home']);
+  const placed = node({});
+  placed.services.push({ code: 77, kind: 'queue', home: 'c', maxDeliveries: 3 });
+  assert.deepEqual((await check(t, placed)).found, ['single-home']);
 });
