@@ -69,6 +69,8 @@ function configurationOf(node: NodeName, configuration: Configuration): Configur
  * every queue. All other clients connect to the edge, which is `dispatcher`. Both kinds of client dial `ADDRESS`.
  */
 export class MemoryCluster extends MemoryDispatcher {
+  /** The option of the nodes that start from now on, in ms. */
+  static maxLinkDelay = 2000;
   /** The clusters that were created since the list was last emptied. */
   static readonly created: MemoryCluster[] = [];
   private ownerNode!: Dispatcher;
@@ -116,7 +118,12 @@ export class MemoryCluster extends MemoryDispatcher {
 
   private async join(node: NodeName, leases: Leases, transport: Transport): Promise<Dispatcher> {
     const addresses = [NODE_SCHEME + node];
-    const times = { lease: LEASE_MS, grace: LEASE_MS / 10, maxLinkDelay: 2000, alone: 'keep' } as const;
+    const times = {
+      lease: LEASE_MS,
+      grace: LEASE_MS / 10,
+      maxLinkDelay: MemoryCluster.maxLinkDelay,
+      alone: 'keep',
+    } as const;
     const stores = { members: leases.connect(), claims: leases.claims.connect() };
     const cluster = { node, version: '1', ...stores, listen: addresses, addresses, ...times };
     const options = this.options(configurationOf(node, this.configuration));

@@ -61,13 +61,20 @@ export function slowLinks(runtime: MemoryRuntime, network: MemoryNetwork, addres
   network.dial = (to, events) => (to === address ? limit(dial(to, events) as MemoryLink) : dial(to, events));
 }
 
-export async function startCluster(services: object[], more: object = {}): Promise<MemorySystem> {
+export async function startCluster(
+  services: object[],
+  more: object = {},
+  maxLinkDelay = MemoryCluster.maxLinkDelay,
+): Promise<MemorySystem> {
   const { topology } = MemoryDispatcher;
+  const usualDelay = MemoryCluster.maxLinkDelay;
+  MemoryCluster.maxLinkDelay = maxLinkDelay;
   MemoryDispatcher.topology = MemoryCluster;
   try {
     return await MemorySystem.start(services, more);
   } finally {
     MemoryDispatcher.topology = topology;
+    MemoryCluster.maxLinkDelay = usualDelay;
     MemoryCluster.created.length = 0;
   }
 }

@@ -12,11 +12,16 @@ const upTo = (count: number): number[] => [...Array(count).keys()];
 /** Time within which this many messages pass the bottleneck, in ms. */
 const timeFor = (count: number): number => (count * 1000) / CAPACITY + 1000;
 
-async function start(place: (typeof PLACES)[number], more: object = {}) {
+/** A `maxLinkDelay` with which a link keeps as long a backlog as a disk does, in ms. */
+const PATIENT = 300_000;
+
+async function start(place: (typeof PLACES)[number], more: object = {}, maxLinkDelay?: number) {
   const isPushed = place === 'link to an owner';
   const services = [isPushed ? { code: 1, ...pushed } : { code: 1, kind: 'queue' }];
   const options = { dataDirectory: '/data', ...more };
-  const system = await (place === 'disk' ? MemorySystem.start : startCluster)(services, options);
+  const system = await (place === 'disk'
+    ? MemorySystem.start(services, options)
+    : startCluster(services, options, maxLinkDelay));
   const { server } = system;
   const { runtime, dispatcher, nodeNetwork } = server as MemoryCluster;
   const received: number[] = [];
@@ -48,7 +53,7 @@ async function start(place: (typeof PLACES)[number], more: object = {}) {
 
 for (const place of PLACES) {
   test(`posts whose clients disconnect pass a slow ${place} in order`, async () => {
-    const { runtime, received, postAndLeave, burst } = await start(place);
+    const { runtime, received, postAndLeave, burst } = await start(place, {}, PATIENT);
     await burst(30, (number) => postAndLeave(number, number < 20 ? 3000 : 200));
     await runtime.advance(timeFor(30));
     assert.deepEqual(received, upTo(30));
@@ -95,20 +100,46 @@ test('a forwarded post that outlasts the drain fails with the advice to retry', 
   for (const error of errors) assert.match(error, /"SHUTTING_DOWN".*may have been stored, so retry with the same id/);
 });
 
-for (const place of ['disk', 'link to an owner'] as const) {
-  test(`a post that times out behind a slow ${place} keeps its place`, async (t) => {
-    const { runtime, received, post, burst } = await start(place);
-    // The timeout of a queue post is a real timer, which does not keep the process alive.
-    const alive = setInterval(() => {}, 1000);
-    t.after(() => clearInterval(alive));
-    await burst(30, post);
-    await Promise.all([assert.rejects(post(30, undefined, 'timeout=50ms'), /TIMEOUT.*may have/), runtime.advance(60)]);
-    await Promise.all([post(31), runtime.advance(timeFor(32))]);
-    assert.deepEqual(received, upTo(32));
-  });
+test('a post that times out behind a slow disk keeps its place', async (t) => {
+  const { runtime, received, post, burst } = await start('disk');
+  // The timeout of a queue post is a real timer, which does not keep the process alive.
+  const alive = setInterval(() => {}, 1000);
+  t.after(() => clearInterval(alive));
+  await burst(30, post);
+  await Promise.all([assert.rejects(post(30, undefined, 'timeout=50ms'), /TIMEOUT.*may have/), runtime.advance(60)]);
+  await Promise.all([post(31), runtime.advance(timeFor(32))]);
+  assert.deepEqual(received, upTo(32));
+});
 
+test('a push that times out behind a slow link to an owner is refused, and not delivered', async () => {
+  const { runtime, received, post, burst } = await start('link to an owner', {}, PATIENT);
+  await burst(30, post);
+  const refused = assert.rejects(post(-1, undefined, 'timeout=50ms'), /LIMIT_EXCEEDED.*nothing was sent/);
+  await Promise.all([refused, runtime.advance(60)]);
+  await Promise.all([post(30), runtime.advance(timeFor(31))]);
+  assert.deepEqual(received, upTo(31));
+});
+
+for (const place of ['link to a home', 'link to an owner'] as const) {
+  test(`by default, an overloaded ${place} refuses the excess, and passes exactly the other posts`, async () => {
+    const { runtime, received, post, burst } = await start(place);
+    const confirmed: number[] = [];
+    const replies = await burst(90, (number) =>
+      post(number).then(
+        () => confirmed.push(number),
+        ({ message }) => assert.match(message, /LIMIT_EXCEEDED.*maxLinkDelay/),
+      ),
+    );
+    await runtime.advance(4000);
+    await Promise.all(replies);
+    assert.deepEqual(received, confirmed);
+    assert.ok(confirmed.length >= 30 && confirmed.length < 45, `${confirmed.length} posts were confirmed`);
+  });
+}
+
+for (const place of ['disk', 'link to an owner'] as const) {
   test(`patient posts amid impatient ones pass a slow ${place} in order, without an error`, async () => {
-    const { runtime, received, post, postAndLeave, burst } = await start(place);
+    const { runtime, received, post, postAndLeave, burst } = await start(place, {}, PATIENT);
     const replies = await burst(120, (number) => (number % 10 === 0 ? post(number) : postAndLeave(number, 3000)));
     await runtime.advance(timeFor(120));
     await Promise.all(replies);
@@ -116,7 +147,7 @@ for (const place of ['disk', 'link to an owner'] as const) {
   });
 
   test(`an overloaded ${place} passes distinct posts at its capacity, and drains its backlog`, async (t) => {
-    const { runtime, received, post } = await start(place);
+    const { runtime, received, post } = await start(place, {}, PATIENT);
     const began = runtime.time;
     // Only queues can deduplicate retries.
     const tries = place === 'disk' ? 3 : 1;
@@ -144,14 +175,14 @@ test('a graceful shutdown stores the posts whose clients have left', async () =>
 });
 
 test('pushed events beyond the limit of the backlog are refused and reported, until it drains', async (t) => {
-  const { server, runtime, received, post } = await start('link to an owner');
+  const { server, runtime, received, post, postAndLeave } = await start('link to an owner');
   const { memory, failures } = server.dispatcher.core;
-  t.mock.method(memory, 'share', (fraction: number) => fraction * 16 * SIZE);
-  for (const number of upTo(17)) {
-    const error = number < 16 ? /TIMEOUT/ : /LIMIT_EXCEEDED.*memory.limit.*not delivered/;
-    await Promise.all([assert.rejects(post(number, undefined, 'timeout=5ms'), error), runtime.advance(10)]);
-  }
-  assert.match(failures.all().find(({ name }) => name === 'limit')!.detail, /slow nodes or links/);
+  // One event is in transit, and the others fill an eighth of this limit.
+  t.mock.method(memory, 'share', (fraction: number) => fraction * 8 * 15 * SIZE);
+  for (const number of upTo(16)) await Promise.all([postAndLeave(number, 5), runtime.advance(10)]);
+  const refused = assert.rejects(post(-1), /LIMIT_EXCEEDED.*memory.limit; nothing was sent/);
+  await Promise.all([refused, runtime.advance(10)]);
+  assert.match(failures.all().find(({ name }) => name === 'limit')!.detail, /share of memory.limit/);
   await runtime.advance(timeFor(16));
   await Promise.all([post(16), runtime.advance(timeFor(1))]);
   assert.deepEqual(received, upTo(17));
