@@ -98,6 +98,16 @@ async def test_scripted_resends_keep_their_id_order_and_origin_unless_they_count
 
 
 @in_loop
+async def test_scripted_only_a_generated_key_is_marked():
+    async with offline_client() as client:
+        script = Script(client)
+        calls = [await begin(command(client, ORDERS, execution=key)) for key in (None, "own")]
+        requests = [payloads.Request.decode(each.body) for each in script.received(Type.REQUEST)]
+        assert [each.generated_key for each in requests] == [True, False]
+    assert [await failure(each) for each in calls] == [UNKNOWN] * 2
+
+
+@in_loop
 async def test_scripted_local_errors_become_unknown_only_after_sending():
     async with offline_client() as client:
         assert await failure(command(client, ORDERS, timeout=0)) == ("TIMEOUT", True)
