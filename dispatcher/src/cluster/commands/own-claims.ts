@@ -38,7 +38,7 @@ export class OwnClaims implements TimerOwner {
   /** By token. A claim stays until its command has ended and nothing remains to be written. */
   private readonly claims = new Map<string, OwnClaim>();
   /** Distinguishes the tokens of this process from those of an earlier one with the node's name. */
-  private readonly run: string;
+  private run: string | undefined = undefined;
   private count = 0;
   private writes = 0;
   private isReviewing = false;
@@ -48,9 +48,7 @@ export class OwnClaims implements TimerOwner {
     private readonly core: Core,
     private readonly store: ClaimStore,
     private readonly node: string,
-  ) {
-    this.run = hexText(core.context.random.bytes(6));
-  }
+  ) {}
 
   get size(): number {
     return this.claims.size;
@@ -65,6 +63,7 @@ export class OwnClaims implements TimerOwner {
   }
 
   add(id: string): OwnClaim {
+    this.run ??= hexText(this.core.context.random.bytes(6));
     const claim = new OwnClaim(id, this.run + (++this.count).toString(36));
     this.claims.set(claim.token, claim);
     if (!this.timer.active) this.core.context.timers.start(this.timer, REVIEW_INTERVAL);
