@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { OwnClaims } from '../../../../dispatcher/dist/cluster/commands/own-claims.js';
 import { StartOrder } from '../../../../dispatcher/dist/cluster/commands/start-order.js';
 import { Command } from '../../../../dispatcher/dist/streams/commands/command.js';
@@ -6,9 +7,11 @@ import { KeptOutcomes } from '../../../../dispatcher/dist/streams/commands/kept-
 import type { Outcome } from '../../../../dispatcher/dist/streams/commands/outcome-list.js';
 import { Receipt } from '../../../../dispatcher/dist/streams/commands/receipts.js';
 import { PendingCommand } from '../../../../subscriber-sdk/dist/subscriptions/pending-command.js';
+import { SimulatedRuntime } from '../../support/simulated-runtime.js';
 import type { Canary } from '../canaries.js';
 import { patch } from '../patch.js';
 import type { Check } from './checker.js';
+import { drawOptions, drawScenario, type Trouble } from './scenario.js';
 import { simulateCommands } from './simulation.js';
 
 const ignore = () => undefined;
@@ -20,15 +23,40 @@ const canary = (name: string, checkers: readonly Check[], breakIt: Canary['break
   break: breakIt,
 });
 
+/** Searches only the seeds of a single dispatcher with these troubles and options. In a cluster, claims can hide the bug. */
+function withoutCluster(troubles: readonly Trouble[], bug: Canary, options: object = {}): Canary {
+  const matches = (seed: number) => {
+    const { dice } = new SimulatedRuntime(seed);
+    const scenario = drawScenario(dice);
+    const drawn = drawOptions(dice, scenario);
+    if (!isDeepStrictEqual(drawn, { ...drawn, ...options })) return false;
+    return scenario.nodes === 1 && troubles.every((trouble) => scenario.troubles.includes(trouble));
+  };
+  const world = (position: number) => {
+    let seed = 0;
+    for (let found = 0; found < position;) if (matches(++seed)) found++;
+    return simulateCommands(seed);
+  };
+  return { ...bug, world };
+}
+
 export const commandCanaries: readonly Canary[] = [
   canary('a resend starts without proof that it has not run', ['once'], () =>
     patch(Commands, 'admit', (_self, original, [service, attempt, params]) =>
       original(service, { ...(attempt as object), isResend: false }, params),
     ),
   ),
-  canary('a receipt does not learn of an eviction', ['once', 'retryable'], () => patch(Receipt, 'forget', ignore)),
-  canary('a delayed request of an earlier session starts', ['once', 'retryable'], () =>
-    patch(Receipt, 'arrived', (_self, original, args) => original(...args) || true),
+  withoutCluster(
+    ['eviction', 'caller cut'],
+    canary('a receipt does not learn of an eviction', ['once', 'retryable'], () => patch(Receipt, 'forget', ignore)),
+  ),
+  withoutCluster(
+    ['caller delay'],
+    canary('a delayed request of an earlier session starts', ['once', 'retryable'], () =>
+      patch(Receipt, 'arrived', (_self, original, args) => original(...args) || true),
+    ),
+    // The delayed request starts only after its resend has been refused.
+    { concurrency: 1, maxWait: '300ms' },
   ),
   canary('a refused resend is retryable', ['retryable'], () =>
     patch(Commands, 'refusalOf', (_self, _original, [, refusal]) => refusal),
@@ -50,9 +78,12 @@ export const commandCanaries: readonly Canary[] = [
       return outcome?.result ? { ...outcome, result: previous } : outcome;
     });
   }),
-  canary('only a resend finds its key', ['keys'], () =>
-    patch(Commands, 'find', (_self, original, [attempt]) =>
-      (attempt as { isResend: boolean }).isResend ? original(attempt) : undefined,
+  withoutCluster(
+    [],
+    canary('only a resend finds its key', ['keys'], () =>
+      patch(Commands, 'find', (_self, original, [attempt]) =>
+        (attempt as { isResend: boolean }).isResend ? original(attempt) : undefined,
+      ),
     ),
   ),
   canary('a command joins the queue after later ones', ['order'], () =>
