@@ -36,6 +36,8 @@ export class UnstoredPosts {
     const { backlog, core } = this;
     if (!backlog.isFull(code, core.now()) || backlog.waiting(code) <= MIN_WINDOW || target === undefined)
       return undefined;
+    // One commit can store the whole backlog, and a new measurement would begin by admitting another flood.
+    backlog.keep(code, core.now());
     const cause = `the backlog of the link to ${target} has reached "cluster.maxLinkDelay"`;
     core.failures.note('limit', cause, code);
     return { code: 'LIMIT_EXCEEDED', message: `${cause}; nothing was sent: retry later`, retryable: true };

@@ -7,6 +7,8 @@ class ServiceLoad {
   measuredFrom = 0;
   /** The last time at which something was waiting. */
   waitedAt = Number.NEGATIVE_INFINITY;
+  /** The measurement outlasts a backlog that ends before this time. */
+  keptUntil = Number.NEGATIVE_INFINITY;
 }
 
 /** Predicts the delay of each service's next post or push in one lane of a link. */
@@ -58,6 +60,11 @@ export class LinkBacklog {
     return load.waiting + load.transit > rate * maxDelay;
   }
 
+  /** Keeps a service's measurement if its backlog ends within the maximum delay. */
+  keep(code: number, now: number): void {
+    this.loadOf(code).keptUntil = now + this.maxDelay;
+  }
+
   /** Number of bytes that a service has waiting. */
   waiting(code: number): number {
     return this.services.get(code)?.waiting ?? 0;
@@ -67,7 +74,7 @@ export class LinkBacklog {
     return this.services.get(code) ?? this.services.set(code, new ServiceLoad()).get(code)!;
   }
 
-  private release(code: number, { waiting, transit }: ServiceLoad): void {
-    if (waiting + transit === 0) this.services.delete(code);
+  private release(code: number, { waiting, transit, waitedAt, keptUntil }: ServiceLoad): void {
+    if (waiting + transit === 0 && waitedAt >= keptUntil) this.services.delete(code);
   }
 }
