@@ -86,6 +86,7 @@ test('every configuration key in the tables of limits exists', () => {
     ...limits,
     ...rates,
     'drain',
+    'cluster.maxLinkDelay',
     'cluster.maxLogBytes',
     'memory.limit',
     'services.deduplication',
