@@ -1,4 +1,4 @@
-// The markers that travel to a recording's target between its responses, and tell it where the gaps are. A marker is
+// The markers that travel to a recording's target between its responses, and locate its gaps. A marker is
 // never stored as a message. Its `line` is its kind, its `sequence` identifies the stream, and its body names the writer.
 import {
   bodyStart,

@@ -16,7 +16,7 @@ async function isLoggedOut(): Promise<boolean> {
 }
 
 /**
- * Whether the page must discard its user's data. A token outlasts a logout, so the connection does not tell.
+ * Whether the page must discard its user's data. A token outlasts a logout, so the connection stays open.
  * @param user Empty until the page knows its user.
  */
 export function useLoginEnd(user: string): boolean {

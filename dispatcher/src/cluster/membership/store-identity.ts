@@ -35,7 +35,7 @@ export class StoreIdentity {
     return `node ${this.node} has kept its queues in store ${expected}, but its data directory has store ${this.id}: ${remedy}`;
   }
 
-  /** Tells the cluster of this store if it knows none. A failed attempt is left to the next call. */
+  /** Registers this store's ID if the cluster has none. The next call retries a failed attempt. */
   register(): void {
     // A store that refuses commits may not have its ID yet.
     if (this.isRegistering || this.ids.get(this.node) !== undefined || this.queues.refusal() !== undefined) return;

@@ -25,7 +25,7 @@ interface RemotePublisher {
   name: string | undefined;
 }
 
-/** Returns the message that tells a home which queue this node means by a code, ahead of publishes to it. */
+/** Returns the message that precedes publishes, with this node's name for the queue, so that the home can verify it. */
 export const nameRun = (code: number, name: string): QueuedRun => ({
   bytes: singleMessage({ type: NodeType.QUEUE, code }, new TextEncoder().encode(name)),
   count: 1,

@@ -251,7 +251,7 @@ export class SourceRunners implements TimerOwner {
     return active;
   }
 
-  /** Tells the connected runners that the data of any code may have changed. */
+  /** Notifies the connected runners that the data of any code may have changed. */
   invalidateAll(): void {
     const bytes = payload.invalidation.encode({ all: true });
     for (const { candidacies, closedAt, peer } of this.runners.values()) {
