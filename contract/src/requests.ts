@@ -35,19 +35,24 @@ export class ParsedRequest<Inner extends Plain> {
 /** How a dispatcher describes a service that matches the definition. */
 export const declarationFor = ({ kind, perUser }: Service): string => (perUser ? `${kind} per user` : kind);
 
+const IDEMPOTENT = 'idempotent ';
+
 /** Returns a function that refuses a request unless the dispatcher's service is the one that the handler expects. */
 function declarationCheck(service: Service, report: Report): (inner: Plain) => void {
   const expected = declarationFor(service);
+  // An idempotent handler also suits a dispatcher that repeats nothing, so providers can be deployed first.
+  const own = service.settings.idempotent ? IDEMPOTENT + expected : expected;
   let logged = '';
   return (inner) => {
     const declared = declarationOf(inner);
-    if (declared === expected) {
+    if (declared === expected || declared === own) {
       logged = '';
       return;
     }
     const remedy = 'export the contract with "trunkline contract" and reload, or update the provider';
-    const message = `${service.name} is defined as "${expected}", but the dispatcher has "${declared}": ${remedy}`;
-    const error = new TrunklineError('REFUSED', message);
+    const message = `${service.name} is defined as "${own}", but the dispatcher has "${declared}": ${remedy}`;
+    // REFUSED would tell the caller of a repeated command that its first run has had no effect.
+    const error = new TrunklineError(declared?.startsWith(IDEMPOTENT) ? 'HANDLER_FAILED' : 'REFUSED', message);
     if (message !== logged) report(error);
     logged = message;
     throw error;

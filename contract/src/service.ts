@@ -11,6 +11,7 @@ export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 export interface Settings {
   readonly deadline?: string;
   readonly maxWait?: string;
+  readonly idempotent?: boolean;
   readonly cache?: string;
   readonly keep?: { readonly ring: number };
   readonly linger?: string;

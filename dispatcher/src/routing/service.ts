@@ -49,6 +49,8 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly serves?: 'calls' | 'events' | 'commands';
   /** Time within which a command must start. */
   readonly maxWait?: number;
+  /** Set if a repeated key whose outcome is unknown may run the command's handler again. */
+  readonly idempotent?: true;
   /** Maximum number of declared calls that run at one provider. */
   readonly concurrency?: number;
   /** Set if an overload must not reorder the calls. */
@@ -91,7 +93,8 @@ const isUndeclared = (definition: ServiceDefinition): boolean =>
 
 /** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */
 export function declarationOf(definition: ServiceDefinition): string {
-  const name = isUndeclared(definition) ? 'stream' : definition.kind;
+  const kind = isUndeclared(definition) ? 'stream' : definition.kind;
+  const name = definition.idempotent ? `idempotent ${kind}` : kind;
   return definition.perUser ? `${name} per user` : name;
 }
 

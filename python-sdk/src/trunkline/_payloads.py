@@ -95,6 +95,7 @@ class Request(Payload):
     stream: bytes = b""
     reports_ends: bool = False
     generated_key: bool = False
+    repeat: bool = False
 
 
 @dataclass

@@ -3,15 +3,16 @@
 // 1. The node holds the command, and writes a claim that succeeds only if the key has none.
 // 2. With the claim, the command proceeds in its order of arrival. If it never starts, the claim is released.
 // 3. Without it, the command follows the one that has the claim, and ends with its outcome or OUTCOME_UNKNOWN. If
-//    that one turns out not to have started, the node replaces its claim.
+//    that one turns out not to have started, the node replaces its claim. So it does after an unknown outcome
+//    if the service is idempotent. At any other service, a marked repeat only follows, and never writes a claim.
 import { reportFault, Timer, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
 import type { Ending } from '../../providers/upstream.js';
-import { type Command, unknownOutcome } from '../../streams/commands/command.js';
+import { type Command, isUnknown, mayRerun, NO_RECORD, unknownOutcome } from '../../streams/commands/command.js';
 import type { ClusterKeys } from '../../streams/commands/commands.js';
 import type { Outcome } from '../../streams/commands/outcome-list.js';
 import type { Registry } from '../../streams/registry.js';
-import type { ClaimStore, ClusterOptions } from '../ports.js';
+import type { ClaimEntry, ClaimStore, ClusterOptions } from '../ports.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { OutcomeCalls } from './outcome-calls.js';
 import { type OwnClaim, OwnClaims } from './own-claims.js';
@@ -70,7 +71,8 @@ export class CommandKeys implements ClusterKeys {
       this.order.addIfBehind(command);
       return;
     }
-    this.order.add(command);
+    if (command.mayStart) this.order.add(command);
+    else command.hold();
     this.backlog.add(command);
     this.claimNext();
   }
@@ -79,7 +81,8 @@ export class CommandKeys implements ClusterKeys {
     for (const command of this.backlog) {
       if (this.claiming >= MAX_CLAIMING) return;
       this.backlog.delete(command);
-      this.claim(command).catch((error: unknown) => this.failed(command, error));
+      const settled = this.order.has(command) ? this.claim(command) : this.lookUp(command);
+      settled.catch((error: unknown) => this.failed(command, error));
     }
   }
 
@@ -87,16 +90,9 @@ export class CommandKeys implements ClusterKeys {
     const { stream } = command;
     const claim = this.claims.add(command.attempt.id);
     this.claimOf.set(command, claim);
-    this.claiming++;
-    let isClaimed: boolean;
-    try {
-      isClaimed = await this.retrying(command, () => this.claims.acquire(claim, 0));
-    } finally {
-      this.claiming--;
-      this.claimNext();
-    }
+    let isClaimed = await this.inFlight(command, () => this.claims.acquire(claim, 0));
     while (!isClaimed && !stream.isClosed) {
-      const free = await this.follow(command, claim);
+      const free = await this.follow(command, await this.read(command), claim);
       if (free === undefined || stream.isClosed) return;
       command.hold();
       isClaimed = await this.retrying(command, () => this.claims.acquire(claim, free));
@@ -106,28 +102,56 @@ export class CommandKeys implements ClusterKeys {
     else stream.end(PLACE_LOST);
   }
 
-  /** Ends a command whose key is taken. If the key is free after all, returns the revision that a claim must replace. */
-  private async follow(command: Command, own: OwnClaim): Promise<number | undefined> {
+  /** Ends a repeat that must not start with the outcome of its key, if a node has one. */
+  private async lookUp(command: Command): Promise<void> {
     const { stream, attempt } = command;
-    const read = () => this.retrying(command, () => this.store.read(attempt.id));
-    let entry = await read();
+    await this.follow(command, await this.inFlight(command, () => this.store.read(attempt.id)), undefined);
+    if (!stream.isClosed) stream.end(unknownOutcome(NO_RECORD));
+  }
+
+  /** Makes the first request of a command, which counts towards `MAX_CLAIMING`. */
+  private async inFlight<Reply>(command: Command, request: () => Promise<Reply>): Promise<Reply> {
+    this.claiming++;
+    try {
+      return await this.retrying(command, request);
+    } finally {
+      this.claiming--;
+      this.claimNext();
+    }
+  }
+
+  private read(command: Command): Promise<ClaimEntry | undefined> {
+    return this.retrying(command, () => this.store.read(command.attempt.id));
+  }
+
+  /** Ends a command whose key is taken. If the key is free after all, returns the revision that a claim must replace. */
+  private async follow(
+    command: Command,
+    found: ClaimEntry | undefined,
+    own: OwnClaim | undefined,
+  ): Promise<number | undefined> {
+    const { stream, attempt } = command;
+    let entry = found;
     // The claim is the command's own if the reply to an earlier write was lost.
-    while (entry?.claim !== undefined && entry.claim.token !== own.token && !stream.isClosed) {
+    while (entry?.claim !== undefined && entry.claim.token !== own?.token && !stream.isClosed) {
       const { claim } = entry;
       command.follow();
       this.order.advance(stream.code);
       const answer = await this.outcomes.ask(claim, command);
       if (stream.isClosed || answer === 'abandoned') break;
-      if (answer !== 'unknown') {
+      const takesOver = own !== undefined && mayRerun(stream.service, attempt);
+      if (answer !== 'unknown' && !(takesOver && isUnknown(answer))) {
         command.replay(answer);
         return undefined;
       }
       // A node forgets a claim as soon as it has released it.
-      entry = await read();
-      if (entry?.claim?.token === claim.token && !stream.isClosed)
-        stream.end(
-          unknownOutcome(`node ${claim.node} has accepted its key, and is unavailable or has no record of it`),
-        );
+      entry = await this.read(command);
+      if (entry?.claim?.token !== claim.token || stream.isClosed) continue;
+      if (takesOver) {
+        command.rerun();
+        break;
+      }
+      stream.end(unknownOutcome(`node ${claim.node} has accepted its key, and is unavailable or has no record of it`));
     }
     return entry?.revision ?? 0;
   }

@@ -14,7 +14,7 @@ const FIELDS: Readonly<Record<Kind, readonly string[]>> = {
   events: [...LIVE, 'keep'],
   push: [...LIVE, 'keep', 'linger'],
   call: [...LIVE, 'deadline', 'cache'],
-  command: [...LIVE, 'deadline', 'maxWait'],
+  command: [...LIVE, 'deadline', 'maxWait', 'idempotent'],
   queue: ['deadLetter', 'maxDeliveries', 'order', 'rate'],
 };
 const REQUIRED: Partial<Record<Kind, readonly string[]>> = { call: ['deadline'], command: ['deadline', 'maxWait'] };

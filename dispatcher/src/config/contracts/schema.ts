@@ -42,6 +42,7 @@ const contractService = section('', {
   perUser: flag(''),
   deadline: setting,
   maxWait: setting,
+  idempotent: flag(''),
   cache: setting,
   keep: section('', { ring: setting.required() }),
   linger: setting,

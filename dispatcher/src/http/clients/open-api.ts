@@ -105,20 +105,21 @@ function servicePaths(segment: string, suffix: string, schemas: Schemas, given: 
 }
 
 /** A service of commands has only this path. */
-function commandPaths(segment: string, suffix: string, schemas: Schemas): [string, ApiObject][] {
+function commandPaths(segment: string, suffix: string, schemas: Schemas, isIdempotent: boolean): [string, ApiObject][] {
+  const rerun = isIdempotent ? ' If that is unknown or no longer kept, the idempotent handler runs again.' : '';
   const error = (description: string) => ({ description, content: json(errorSchema) });
   const notStarted = error('This attempt has not started, and can be repeated.');
   const key = {
     ...header(
       'Idempotency-Key',
-      "Key of the command, such as a UUID. For five minutes, the same user's repeated key gets the first outcome.",
+      `Key of the command, such as a UUID. For five minutes, the same user's repeated key gets the first outcome.${rerun}`,
     ),
     required: true,
     schema: { type: 'string', minLength: 1, maxLength: payload.MAX_EXECUTION },
   };
   const post = {
     operationId: `commandService${suffix}`,
-    summary: 'Sends a command, which starts at most once, and returns its answer.',
+    summary: `Sends a command, which ${isIdempotent ? 'takes effect' : 'starts'} at most once, and returns its answer.`,
     parameters: [key, ...options('request')],
     requestBody: paramsBody(schemas.params),
     responses: {
@@ -191,13 +192,11 @@ export function clientPaths(configuration: Configuration, role: AccessRole | und
     pushPath('{service}', '', ANY, [pathParameter('service')]),
     queuePath('{queue}', '', ANY, [pathParameter('queue')]),
     ...services.flatMap((service) => {
-      const pathsOf = service.kind === 'command' ? commandPaths : servicePaths;
-      return pathsOf(
-        segmentOf('subscribe', service.name, service.from),
-        `${service.from}`,
-        of(service.from, service.params),
-        [],
-      );
+      const segment = segmentOf('subscribe', service.name, service.from);
+      const schemas = of(service.from, service.params);
+      return service.kind === 'command'
+        ? commandPaths(segment, `${service.from}`, schemas, service.idempotent === true)
+        : servicePaths(segment, `${service.from}`, schemas, []);
     }),
     ...pushed.map(({ name, from: code, params, perUser }) => {
       const schemas = of(code, params);

@@ -222,6 +222,9 @@ export const ownServiceOptions = {
   maxWait: duration(
     'With `"serves": "commands"`, the time within which a command must [start](commands.md#order-and-overload). Otherwise it fails with a retryable error.',
   ).having({ defaultText: '`"5s"`' }),
+  idempotent: flag(
+    'With `"serves": "commands"`, declares that the handler stores the key with its effect. A repeated key whose outcome is unknown then [runs it again](commands.md#idempotent-commands).',
+  ).having({ defaultText: '`false`' }),
   concurrency: integer(
     1,
     1_000_000,

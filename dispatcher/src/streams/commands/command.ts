@@ -3,6 +3,7 @@ import { Flag, OFFSET, Timer, type TimerOwner } from '@trunkline/proto/internal'
 import { MAX_WAIT } from '../../options/tables/streams.js';
 import { type Ending, isSuccess, type UpstreamCommand } from '../../providers/upstream.js';
 import { findResult } from '../answers/results.js';
+import type { Service } from '../services.js';
 import { SHUTDOWN_REASON } from '../status/stream-status.js';
 import type { Stream } from '../stream.js';
 import { MAX_KEPT_ANSWER } from './kept-outcomes.js';
@@ -24,11 +25,21 @@ export interface Attempt extends OutcomeKey {
   readonly receipt: Receipt | undefined;
   readonly request: number;
   readonly isResend: boolean;
+  /** Whether the caller has marked it as the repeat of an attempt whose outcome is unknown. */
+  readonly isRepeat: boolean;
 }
 
 /** Whether an attempt may have started a run of which nothing is known here. */
 export const isUnaccounted = ({ isResend, receipt, request }: Attempt): boolean =>
   isResend && receipt?.accountsFor(request) !== true;
+
+/** Whether an attempt may run a handler although its key has an unknown outcome. That outcome may be a resend's own. */
+export const mayRerun = ({ definition }: Service, { isResend }: Attempt): boolean =>
+  definition.idempotent === true && !isResend;
+
+export const isUnknown = ({ ending }: Pick<Outcome, 'ending'>): boolean => ending.code === 'OUTCOME_UNKNOWN';
+
+export const NO_RECORD = 'the dispatcher has no record of its key';
 
 export const unknownOutcome = (cause: string): Ending => ({
   code: 'OUTCOME_UNKNOWN',
@@ -73,6 +84,8 @@ export class Command implements UpstreamCommand, TimerOwner {
   private ending: Ending | undefined = undefined;
   /** Whether a caller's earlier attempt may have run, which rules out a retryable error. */
   private hasUnaccounted = false;
+  /** Whether the command follows an unknown outcome of its key, which only a definite answer of its handler replaces. */
+  private isRerun: boolean;
   /** The further attempts, which stay free to start if this command never does. */
   private joined: Attempt[] | undefined = undefined;
   private wait: Timer | undefined = undefined;
@@ -81,7 +94,9 @@ export class Command implements UpstreamCommand, TimerOwner {
     readonly stream: Stream,
     /** The attempt that has opened the stream. */
     readonly attempt: Attempt,
-  ) {}
+  ) {
+    this.isRerun = attempt.isRepeat;
+  }
 
   get key(): string {
     return this.attempt.key;
@@ -95,6 +110,11 @@ export class Command implements UpstreamCommand, TimerOwner {
   /** Whether the command must not be given to a provider yet. */
   get isHeld(): boolean {
     return this.state === 'held' || this.state === 'following';
+  }
+
+  /** False if the command can only look for the outcome of its key. A reload can change that while it waits. */
+  get mayStart(): boolean {
+    return !this.isRerun || (this.stream.service.definition.idempotent === true && !isUnaccounted(this.attempt));
   }
 
   get isFollowing(): boolean {
@@ -150,6 +170,11 @@ export class Command implements UpstreamCommand, TimerOwner {
     this.state = 'following';
   }
 
+  /** Notes that an earlier command with the key has an unknown outcome. */
+  rerun(): void {
+    this.isRerun = true;
+  }
+
   /** Lets a held command start. */
   proceed(): void {
     this.state = 'waiting';
@@ -163,14 +188,14 @@ export class Command implements UpstreamCommand, TimerOwner {
   }
 
   join(attempt: Attempt): void {
-    if (isUnaccounted(attempt)) this.hasUnaccounted = true;
+    if (attempt.isRepeat || isUnaccounted(attempt)) this.hasUnaccounted = true;
     this.joined ??= [];
     if (this.joined.length < MAX_JOINED) this.joined.push(attempt);
     else attempt.receipt?.share(attempt.request);
   }
 
   start(): boolean {
-    if (this.state !== 'waiting') return false;
+    if (this.state !== 'waiting' || !this.mayStart) return false;
     this.state = 'started';
     this.stopWaiting();
     return true;
@@ -242,11 +267,16 @@ export class Command implements UpstreamCommand, TimerOwner {
 
   /** Returns the ending to report to the callers. */
   ended(ending: Ending): Ending {
-    const isKnown = this.isWaiting
-      ? !this.hasUnaccounted && !this.isFollowing
-      : this.hasFinished || this.state === 'replayed';
-    this.ending = isKnown || ending.code === 'OUTCOME_UNKNOWN' ? ending : unknownOutcome(ending.message);
+    this.ending = ending.code === 'OUTCOME_UNKNOWN' || this.isOutcome(ending) ? ending : unknownOutcome(ending.message);
     return this.ending;
+  }
+
+  /** Whether an ending says what has become of the command. */
+  private isOutcome(ending: Ending): boolean {
+    if (this.state === 'replayed') return true;
+    if (this.isWaiting) return !this.hasUnaccounted && !this.isFollowing && !this.isRerun;
+    // A handler that fails, as when its database is down, has not found out what the earlier run has done.
+    return this.hasFinished && (!this.isRerun || isSuccess(ending) || ending.code === 'REFUSED');
   }
 
   /** Returns the outcome to keep, or undefined if the command has not started here. */

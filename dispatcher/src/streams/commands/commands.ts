@@ -7,7 +7,17 @@ import { parseProviderName } from '../../routing/relay-name.js';
 import { CommandState } from '../kinds/state.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
-import { type Attempt, Command, isUnaccounted, OTHER_PARAMS, STOPPING, unknownOutcome } from './command.js';
+import {
+  type Attempt,
+  Command,
+  isUnaccounted,
+  isUnknown,
+  mayRerun,
+  NO_RECORD,
+  OTHER_PARAMS,
+  STOPPING,
+  unknownOutcome,
+} from './command.js';
 import { KeptOutcomes } from './kept-outcomes.js';
 import { hashOfKey, KeyIndex, type OutcomeKey } from './key-index.js';
 import type { Outcome } from './outcome-list.js';
@@ -98,6 +108,7 @@ export class Commands {
       receipt,
       request,
       isResend: origin !== undefined,
+      isRepeat: fields.repeat === true,
     };
   }
 
@@ -117,7 +128,7 @@ export class Commands {
   }
 
   /**
-   * Returns the command or outcome that has the attempt's key, or undefined if the attempt may start a command.
+   * Returns the command or outcome that has the attempt's key, or undefined if the attempt opens a command.
    * @throws TrunklineError to refuse the request.
    */
   admit(service: Service, attempt: Attempt, params: string): Command | Outcome | undefined {
@@ -130,14 +141,19 @@ export class Commands {
     const known = this.find(attempt);
     if (known !== undefined) {
       const first = (known instanceof Command ? known.attempt : known).params;
-      if (hasSameParams(service, first, attempt.params, params)) return share(known, attempt);
-      throw new TrunklineError(OTHER_PARAMS.code, OTHER_PARAMS.message);
+      if (!hasSameParams(service, first, attempt.params, params))
+        throw new TrunklineError(OTHER_PARAMS.code, OTHER_PARAMS.message);
+      if (known instanceof Command || !isUnknown(known) || !mayRerun(service, attempt)) return share(known, attempt);
     }
     if (isUnaccounted(attempt))
       throw new TrunklineError(
         'OUTCOME_UNKNOWN',
         'the connection was lost, and the dispatcher that is now connected has no record of it',
       );
+    // In a cluster, a repeat that cannot start still looks for its outcome at the other nodes.
+    const mayBeElsewhere = this.clusterKeys !== undefined && !attempt.isKeyGenerated;
+    if (attempt.isRepeat && !service.definition.idempotent && !mayBeElsewhere)
+      throw new TrunklineError('OUTCOME_UNKNOWN', NO_RECORD);
     // Like a call, a command can still begin while a node waits for its jobs.
     const isStopping = service.owner.placement === undefined ? this.core.isDraining : this.core.stopping;
     if (isStopping) throw new TrunklineError(STOPPING.code, STOPPING.message, STOPPING);
@@ -147,7 +163,7 @@ export class Commands {
   /** Returns the reply to a refused attempt. An ordinary refusal would say that the command has not run. */
   refusalOf(attempt: Attempt, refusal: Refusal): Refusal {
     const isMisuse = !attempt.isResend && refusal.code === 'REQUEST_INVALID';
-    const mayHaveRun = isUnaccounted(attempt) || (!isMisuse && this.find(attempt) !== undefined);
+    const mayHaveRun = attempt.isRepeat || isUnaccounted(attempt) || (!isMisuse && this.find(attempt) !== undefined);
     return mayHaveRun ? unknownOutcome(refusal.message) : refusal;
   }
 
@@ -155,6 +171,7 @@ export class Commands {
   begin(stream: Stream, attempt: Attempt): void {
     const command = new Command(stream, attempt);
     stream.stateAs(CommandState).command = command;
+    if (stream.service.definition.idempotent && this.outcomes.find(attempt) !== undefined) command.rerun();
     this.open.add(attempt, command);
     this.clusterKeys?.arrived(command);
     command.begin();

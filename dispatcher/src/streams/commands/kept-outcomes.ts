@@ -22,7 +22,8 @@ const CHARGE_STEP = 4096;
 interface Page extends AnswerHolder {
   readonly owner: ServicePages;
   readonly outcomes: OutcomeList;
-  readonly slots: Slot[];
+  /** A slot is undefined once the outcome of a later run has replaced its own. */
+  readonly slots: (Slot | undefined)[];
   readonly openUntil: number;
   bytes: number;
 }
@@ -52,17 +53,34 @@ export class KeptOutcomes implements TimerOwner {
   }
 
   find(key: OutcomeKey): Outcome | undefined {
+    const place = this.placeOf(key);
+    return place?.page.outcomes.at(place.position);
+  }
+
+  private placeOf(key: OutcomeKey): { page: Page; position: number } | undefined {
     const slot = this.index.slotOf(key);
     const page = this.index.get(slot);
     if (page === undefined) return undefined;
     const position = page.slots.indexOf(slot);
-    return page.outcomes.idAt(position) === key.id ? page.outcomes.at(position) : undefined;
+    return page.outcomes.idAt(position) === key.id ? { page, position } : undefined;
+  }
+
+  /** Makes the key's outcome unreachable. Its memory is freed with its page. */
+  private discard(key: OutcomeKey): void {
+    const place = this.placeOf(key);
+    if (place === undefined) return;
+    const { page, position } = place;
+    const { receipt, request } = page.outcomes.at(position);
+    receipt?.forget(request);
+    this.index.delete(page.slots[position]!);
+    page.slots[position] = undefined;
   }
 
   add(service: Service, key: OutcomeKey, outcome: Outcome): void {
     const { id } = key;
     const { params, result, ending } = outcome;
     const bytes = OVERHEAD + 2 * (id.length + params.length + ending.message.length) + (result?.length ?? 0);
+    this.discard(key);
     const page = this.openPageOf(service);
     const { owner } = page;
     page.slots.push(this.index.add(key, page));
@@ -107,7 +125,7 @@ export class KeptOutcomes implements TimerOwner {
     owner.bytes -= page.bytes;
     if (owner.newest === page) owner.newest = undefined;
     this.core.memory.cache.resizeAnswer(page, 0);
-    for (const slot of page.slots) this.index.delete(slot);
+    for (const slot of page.slots) if (slot !== undefined) this.index.delete(slot);
     page.outcomes.notifyReceipts();
   }
 

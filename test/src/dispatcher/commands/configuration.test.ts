@@ -28,3 +28,9 @@ test('commands need a deadline and providers of their own, and only they have ma
   );
   assert.throws(() => configure([{ ...SERVICE, serves: 'calls', maxWait: '1s' }]), /only to commands/);
 });
+
+test('only commands can be idempotent, and the default leaves no trace for the fingerprint', () => {
+  assert.throws(() => configure([{ ...SERVICE, serves: 'calls', idempotent: true }]), /only to commands/);
+  for (const service of [SERVICE, { ...SERVICE, idempotent: false }])
+    assert.equal('idempotent' in configure([service]).services[0]!, false);
+});

@@ -10,6 +10,7 @@ import { namedToken, SecuredDaemon, SigningKey, trusting } from '../access/secur
 import { CODE, SERVICE } from './shop.js';
 
 const UNSERVED = CODE + 1;
+const IDEMPOTENT = CODE + 2;
 const key = new SigningKey();
 
 async function open(t: TestContext, more: object = {}) {
@@ -27,6 +28,7 @@ async function open(t: TestContext, more: object = {}) {
   const services = [
     { ...SERVICE, name: 'place', concurrency: 1, maxWait: '1m' },
     { ...SERVICE, code: UNSERVED, maxWait: '10ms' },
+    { ...SERVICE, code: IDEMPOTENT, name: 'store', idempotent: true },
   ];
   const daemon = await SecuredDaemon.start(t, services, { access, ...more });
   const { address, dispatcher } = daemon.local;
@@ -168,4 +170,13 @@ test('the metrics count each command once by its outcome, and OpenAPI lists only
   );
   const [{ name, required }] = paths['/services/place/request'].post.parameters;
   assert.deepEqual([name, required], ['Idempotency-Key', true]);
+});
+
+test('over HTTP, a repeated key runs an idempotent command again while its outcome is unknown', async (t) => {
+  const { daemon, provider, post } = await open(t);
+  let runs = 0;
+  provider.provideCall(IDEMPOTENT, () => (++runs === 1 ? Promise.reject(new TrunklineError('OUTCOME_UNKNOWN')) : runs));
+  await until(() => daemon.local.dispatcher.registry.offers.of(IDEMPOTENT).length > 0, 'the provider is ready');
+  const repeat = () => post(1, { 'idempotency-key': 'a' }, 'store/request');
+  assert.deepEqual([await repeat(), await repeat(), await repeat()], ['502 OUTCOME_UNKNOWN', 2, 2]);
 });
