@@ -57,7 +57,7 @@ export interface OperatedCluster {
 
 type OperatedSources = Pick<
   SourceRunners,
-  'coverage' | 'pauses' | 'resume' | 'hasSource' | 'canResetBudget' | 'invalidate'
+  'coverage' | 'pauses' | 'resume' | 'hasSource' | 'canResetBudget' | 'invalidate' | 'missed'
 >;
 
 /** The dispatcher state and operations available to admin views and actions. */

@@ -1,4 +1,6 @@
 import type { Lease, LeaseEvents, LeaseStore } from '../../../dispatcher/dist/cluster/ports.js';
+import type { RecordBucket, RecordEvents, SavedRecord } from '../../../dispatcher/dist/sources/records.js';
+import { isResultsId } from '../../../dispatcher/dist/sources/records.js';
 import type { SimProcess, SimulatedRuntime } from '../support/simulated-runtime.js';
 import { ClaimTable, SimClaimStore } from './claim-table.js';
 
@@ -11,6 +13,8 @@ interface Entry {
   readonly node: string;
   readonly revision: number;
   readonly lease: Lease | undefined;
+  /** Saved state of a source, in which case `node` is its key. */
+  readonly record?: SavedRecord;
 }
 
 /** A simulated lease store: one ordered log of changes that reaches each node with a delay. */
@@ -83,6 +87,12 @@ export class LeaseLog {
     return revision;
   }
 
+  appendRecord(record: SavedRecord): void {
+    const revision = (this.entries.at(-1)?.revision ?? 0) + 1;
+    this.entries.push({ node: `saved.${record.id}`, revision, lease: undefined, record });
+    for (const reader of this.readers.values()) reader.pump();
+  }
+
   isCut(node: string): boolean {
     return this.readers.get(node)?.isCut === true;
   }
@@ -101,6 +111,9 @@ export class LeaseLog {
 /** One node's connection to the simulated lease store. */
 export class SimLeaseStore implements LeaseStore {
   readonly claims: SimClaimStore;
+  readonly records = this.bucket('records');
+  readonly results = this.bucket('results');
+  private readonly watchers: { records?: RecordEvents; results?: RecordEvents } = {};
   vanished = false;
   private events: LeaseEvents | undefined = undefined;
   isCut = false;
@@ -124,6 +137,22 @@ export class SimLeaseStore implements LeaseStore {
 
   get isConnected(): boolean {
     return this.process.alive && !this.isCut && !this.closed;
+  }
+
+  private bucket(name: 'records' | 'results'): RecordBucket {
+    return {
+      watch: (events) => {
+        this.watchers[name] = events;
+      },
+      put: async (record) => {
+        if (!this.isConnected) throw new Error('no connection to the lease store');
+        this.log.appendRecord(record);
+      },
+    };
+  }
+
+  private report(record: SavedRecord): void {
+    this.watchers[isResultsId(record.id) ? 'results' : 'records']?.onRecord(record);
   }
 
   open(events: LeaseEvents): void {
@@ -150,12 +179,15 @@ export class SimLeaseStore implements LeaseStore {
     this.wipes = wipes;
     const newest = [...leases.values()].sort((a, b) => a.revision - b.revision);
     for (const { node, revision, lease } of newest) if (lease !== undefined) events.onLease(node, revision, lease);
+    for (const { record } of newest) if (record !== undefined) this.report(record);
+    for (const watcher of Object.values(this.watchers)) watcher.onComplete();
     events.onComplete(entries.length === 0 && hasMembers && !this.hasWritten);
     this.pump();
   }
 
   private reloadIfWiped(): void {
     if (this.wipes === this.log.wipes) return;
+    for (const watcher of Object.values(this.watchers)) watcher.onReset();
     this.events!.onReset();
     this.load(this.events!);
   }
@@ -174,7 +206,8 @@ export class SimLeaseStore implements LeaseStore {
       const entry = this.log.entries[this.next];
       if (entry === undefined || this.wipes !== this.log.wipes) return;
       this.next++;
-      this.events!.onLease(entry.node, entry.revision, entry.lease);
+      if (entry.record === undefined) this.events!.onLease(entry.node, entry.revision, entry.lease);
+      else this.report(entry.record);
       this.pump();
     });
   }
@@ -183,7 +216,7 @@ export class SimLeaseStore implements LeaseStore {
     const { world, entries } = this.log;
     if (!this.process.alive || this.closed) return;
     if (this.isConnected) {
-      for (const node of new Set(entries.map((entry) => entry.node))) {
+      for (const node of new Set(entries.flatMap((entry) => (entry.record ? [] : entry.node)))) {
         if (this.log.isAbsent(node)) this.events!.onAbsent(node);
       }
     }

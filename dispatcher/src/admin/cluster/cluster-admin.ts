@@ -96,7 +96,10 @@ export class ClusterAdmin {
   private async runOnAll(query: NodeQuery): Promise<string> {
     const { cluster } = this;
     if (query.name === 'invalidate')
-      return summed(await invalidateNodes(this.dispatcher, (node) => this.ask(node, query)), []);
+      return summed(
+        await invalidateNodes(this.dispatcher, query.fields!.code as number, (node) => this.ask(node, query)),
+        [],
+      );
     // A lost node may only be partitioned, and then returns with its state.
     const missing = new Set(cluster.nodes().flatMap(({ node, state }) => (state === 'lost' ? [node] : [])));
     const answers = await askNodes(this.dispatcher, memberNames(cluster), missing, (node) =>

@@ -19,9 +19,10 @@ const incomplete = (cause: string) =>
  */
 export async function invalidateNodes(
   dispatcher: AdminContext,
+  code: number,
   ask: (node: string) => Promise<string>,
 ): Promise<string[]> {
-  const { core } = dispatcher;
+  const { core, sourceRunners } = dispatcher;
   const cluster = dispatcher.cluster!;
   const pause = () => sleep(core.context.timers, RETRY_MS);
   const isMember = (node: string) => memberNames(cluster).includes(node);
@@ -49,6 +50,7 @@ export async function invalidateNodes(
     return undefined;
   };
   const missing = new Set<string>();
+  const hasSource = sourceRunners?.hasSource(code);
   const answers = await askNodes(dispatcher, memberNames(cluster), missing, confirm);
 
   if (!knowsMembers) throw incomplete(`node ${cluster.self} is cut off from its cluster`);
@@ -58,5 +60,7 @@ export async function invalidateNodes(
       (node) => `node ${node} ${rejections.has(node) ? `has refused (${rejections.get(node)})` : 'has not answered'}`,
     );
   if (unconfirmed.length > 0) throw incomplete(unconfirmed.join(', '));
+  if (hasSource && !(await sourceRunners!.missed.publish(code, [...answers.keys()])))
+    throw incomplete('NATS has not stored the invalidation for absent nodes');
   return [...answers.values()] as string[];
 }

@@ -22,6 +22,18 @@ export class RunnerLeases implements RunnerCluster {
     private readonly now: () => number,
   ) {}
 
+  get self(): string {
+    return this.cluster.node;
+  }
+
+  get isJoining(): boolean {
+    return this.membership.state === 'joining';
+  }
+
+  get term(): number {
+    return this.membership.term.value;
+  }
+
   /** A leaving node keeps its sources until its streams move. */
   get mayRun(): boolean {
     const { membership, cluster } = this;

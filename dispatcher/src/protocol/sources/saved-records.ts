@@ -117,6 +117,14 @@ export class SavedRecords implements RecordEvents {
     });
   }
 
+  /** Marks a record that no runner asks for as used, if it exists. */
+  keep(id: string): void {
+    const entry = this.entries.get(id);
+    if (entry === undefined) return;
+    entry.askedAt = this.core.now();
+    this.keepInBucket(entry);
+  }
+
   /** Resolves when the current version of a record is stored or cannot be. The result says whether all nodes can see it. */
   stored(id: string): Promise<boolean> {
     const entry = this.entries.get(id);

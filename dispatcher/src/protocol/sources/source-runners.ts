@@ -8,6 +8,7 @@ import { Ledger, type Report } from '../../sources/ledger.js';
 import { resultsIdOf } from '../../sources/records.js';
 import type { Registry } from '../../streams/registry.js';
 import { Accounts } from './accounts.js';
+import { type InvalidatingCluster, MissedInvalidations } from './missed-invalidations.js';
 import { Pauses } from './pauses.js';
 import { ResultRecords } from './result-records.js';
 import { type Candidacy, Runner } from './runner.js';
@@ -25,7 +26,7 @@ const MAX_RUNNER_ID = 32;
 const RECALL_WITHIN = 4000;
 
 /** The other nodes of a cluster, as the election sees them. */
-export interface RunnerCluster {
+export interface RunnerCluster extends InvalidatingCluster {
   /** Whether this node may activate runners. */
   readonly mayRun: boolean;
   /** Whether this node's lease may have expired. */
@@ -53,6 +54,7 @@ export class SourceRunners implements TimerOwner {
   readonly records: SavedRecords;
   readonly results: ResultRecords;
   readonly pauses: Pauses;
+  readonly missed: MissedInvalidations;
   readonly demand: StreamDemand;
   coverage: readonly SourceCoverage[] = [];
   private readonly accounts: Accounts;
@@ -79,6 +81,8 @@ export class SourceRunners implements TimerOwner {
     this.records = new SavedRecords(core, (id) => this.recordChanged(id));
     this.results = new ResultRecords(core, (id) => this.recordChanged(id));
     this.pauses = new Pauses(core, this.ledger, this.records, date);
+    const onMissed = (code: number) => this.invalidateMissed(code);
+    this.missed = new MissedInvalidations(this.records, () => this.cluster, date, onMissed);
   }
 
   /** Handles STATUS with service code 0. A runner's first report precedes its offers, so that they attract no streams. */
@@ -202,6 +206,7 @@ export class SourceRunners implements TimerOwner {
   }
 
   private recordChanged(id: string): void {
+    this.missed.recordChanged(id);
     const uses = ({ reported }: Candidacy) =>
       [reported.saved, reported.results].some((records) => records?.some((record) => record.id === id));
     for (const runner of this.runners.values()) {
@@ -251,14 +256,24 @@ export class SourceRunners implements TimerOwner {
     return active;
   }
 
-  /** Notifies the connected runners that the data of any code may have changed. */
-  invalidateAll(): void {
+  /** Applies the invalidations that this node has missed while it was no member. */
+  joined(isRejoin: boolean): void {
+    this.missed.joined(isRejoin);
+    if (!isRejoin) return;
+    // The others could invalidate such a cache without knowing that it has a source, and have then left no record.
+    const configured = new Set(this.configured().flatMap(({ codes }) => codes));
+    const served = [...this.runners.values()].flatMap(({ candidacies }) => [...candidacies.values()]);
+    for (const code of new Set(served.flatMap(({ codes }) => codes)).difference(configured))
+      if (this.registry.service(code)?.answers !== undefined) this.invalidateMissed(code);
+  }
+
+  private invalidateMissed(code: number): void {
     const bytes = payload.invalidation.encode({ all: true });
     for (const { candidacies, closedAt, peer } of this.runners.values()) {
-      if (closedAt !== undefined) continue;
-      for (const { codes } of candidacies.values())
-        for (const code of codes) peer.session.send({ type: Type.STATUS, code, line: NO_LINE }, bytes);
+      if (closedAt === undefined && candidacies.values().some(({ codes }) => codes.includes(code)))
+        peer.session.send({ type: Type.STATUS, code, line: NO_LINE }, bytes);
     }
+    this.registry.service(code)?.answers?.invalidate(code, undefined);
   }
 
   close(): void {
@@ -404,7 +419,10 @@ export class SourceRunners implements TimerOwner {
   private survey(claims: readonly Claim[], now: number): void {
     const available = new ClaimIndex(claims.filter(({ rank }) => rank !== Rank.UNAVAILABLE));
     for (const { codes } of [...claims, ...this.configured()]) {
-      for (const code of codes) this.demand.watch(this.registry.service(code));
+      for (const code of codes) {
+        this.demand.watch(this.registry.service(code));
+        this.missed.keep(code);
+      }
     }
     const before = this.missingSince;
     const reported = new Set(
