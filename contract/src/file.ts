@@ -13,6 +13,8 @@ export interface DescribedService extends Settings {
   readonly code: number;
   readonly kind: Kind;
   readonly perUser?: true;
+  /** The code of the service's authorizer. */
+  readonly authorize?: number;
   /** Absent if the service takes no params. */
   readonly params?: JsonSchema;
   readonly body?: JsonSchema;
@@ -41,7 +43,28 @@ export function isContract(value: unknown): value is Contract {
 export function describeContract(contract: Contract, warn: (message: string) => void = () => {}): ContractFile {
   const services = Object.values(contract).map((service) => [service.name, describeService(service, warn)] as const);
   checkDeadLetters(services, warn);
+  for (const service of Object.values(contract)) checkAuthorizer(service, contract, new Map(services));
   return { contract: 1, services: Object.fromEntries(services) };
+}
+
+/** If a caller could omit a param of the scope, the authorizer and the handler would speak of different things. */
+function checkAuthorizer(service: Service, contract: Contract, described: ReadonlyMap<string, DescribedService>): void {
+  const { name, authorizer: wanted } = service;
+  if (wanted === undefined) return;
+  const authorizer = Object.values(contract).find(({ settings }) => settings === wanted.settings)?.name;
+  if (authorizer === undefined) throw invalid(`the authorizer of ${name} is not in the contract: add it`);
+  const { params: scope = { properties: {} }, body } = described.get(authorizer)!;
+  if (body !== true && body?.type !== 'boolean')
+    throw invalid(`${authorizer} authorizes ${name}, so its body must be a boolean`);
+  if (scope === true || scope.properties === undefined)
+    throw invalid(
+      `${authorizer} authorizes ${name}, so its params need the JSON Schema of an object with named fields`,
+    );
+  const { required = [] } = Object(described.get(name)!.params) as { required?: string[] };
+  for (const param of Object.keys(scope.properties as Json)) {
+    if (!required.includes(param))
+      throw invalid(`${authorizer} authorizes ${name}, so ${name} must require the param "${param}"`);
+  }
 }
 
 /** The next free code is often that of a dead letter queue, whose jobs a new queue's worker would then run. */
@@ -59,7 +82,7 @@ function checkDeadLetters(services: readonly (readonly [string, DescribedService
 }
 
 function describeService(service: Service, warn: (message: string) => void): DescribedService {
-  const { name, code, kind, perUser, settings } = service;
+  const { name, code, kind, perUser, authorizer, settings } = service;
   const describe = (part: 'params' | 'body', side: Side, defaults: string[] = []): JsonSchema | undefined => {
     const schema = service[part];
     try {
@@ -84,6 +107,7 @@ function describeService(service: Service, warn: (message: string) => void): Des
     code,
     kind,
     ...(perUser && { perUser }),
+    ...(authorizer && { authorize: authorizer.code }),
     ...settings,
     ...(params && { params }),
     ...(body && { body }),

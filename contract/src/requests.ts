@@ -1,9 +1,10 @@
 // Checks a request against its definition before the handler runs.
-import { TrunklineError } from '@trunkline/proto';
+import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import { declarationOf } from '@trunkline/publisher/internal';
 import { hidden, throwHidden } from './bodies.js';
+import { type Json, jsonSchemaOf } from './json-schema.js';
 import type { Service } from './service.js';
-import { isPromise, parse } from './validation.js';
+import { isPromise, type Later, parse, then } from './validation.js';
 
 /** The subscription, call or table of the plain SDK. */
 interface Plain {
@@ -33,7 +34,40 @@ export class ParsedRequest<Inner extends Plain> {
 }
 
 /** How a dispatcher describes a service that matches the definition. */
-export const declarationFor = ({ kind, perUser }: Service): string => (perUser ? `${kind} per user` : kind);
+export const declarationFor = ({ kind, perUser, authorizer }: Service): string =>
+  `${kind}${authorizer ? ` authorized by ${authorizer.code}` : ''}${perUser ? ' per user' : ''}`;
+
+/**
+ * Parses params, and checks that the authorizer's schema reads its own alike. If only one of the two lowercased a name,
+ * a member of `RED` could read `red`.
+ * @throws TrunklineError PARAMS_INVALID
+ */
+export function parseParams(service: Service, given: unknown): Later<unknown> {
+  const { name, authorizer } = service;
+  const params = parse(service, 'params', given);
+  if (authorizer?.params === undefined) return params;
+  return then(params, (own) =>
+    then(parseScope(authorizer, given), (scope) => {
+      for (const [param, value] of Object.entries(scope as object)) {
+        if (isSameJson(value, (own as Record<string, unknown> | undefined)?.[param])) continue;
+        throw new TrunklineError('PARAMS_INVALID', `${name} and its authorizer read the param "${param}" differently`);
+      }
+      return own;
+    }),
+  );
+}
+
+const isSameJson = (one: unknown, other: unknown) => one === other || writeJson(one) === writeJson(other);
+
+/** Gives the authorizer's schema only its own params, as the dispatcher does, because it may be strict. */
+function parseScope(authorizer: Service, given: unknown): Later<unknown> {
+  const names = scopes.get(authorizer) ?? Object.keys(jsonSchemaOf(authorizer.params!, 'input').properties as Json);
+  scopes.set(authorizer, names);
+  const all = Object(given) as Record<string, unknown>;
+  return parse(authorizer, 'params', Object.fromEntries(names.map((name) => [name, all[name]])));
+}
+
+const scopes = new WeakMap<Service, readonly string[]>();
 
 const IDEMPOTENT = 'idempotent ';
 
@@ -84,7 +118,7 @@ export function checkedHandler<Inner extends Plain>(
   return (inner) => {
     checkDeclaration(inner);
     const [given, user] = service.perUser ? withoutUser(service, inner.params) : [inner.params];
-    const params = parse(service, 'params', given);
+    const params = parseParams(service, given);
     if (!isPromise(params)) return guarded(inner, params, user);
     // A handler that starts after the end of its request would never see the abort event.
     return params.then((parsed) => (inner.signal.aborted ? undefined : guarded(inner, parsed, user)));

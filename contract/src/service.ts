@@ -9,6 +9,7 @@ export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
 /** The options of a definition that the dispatcher applies. */
 export interface Settings {
+  readonly public?: true;
   readonly deadline?: string;
   readonly maxWait?: string;
   readonly idempotent?: boolean;
@@ -46,6 +47,8 @@ export interface Service<
   readonly params: Schema | undefined;
   /** The schema of the responses or jobs, if they have a body. */
   readonly body: Schema | undefined;
+  /** @internal The definition in the option `authorize`. */
+  readonly authorizer?: Service | undefined;
   /** @internal */
   readonly settings: Settings;
   /** @internal Exists only for the compiler. */

@@ -71,6 +71,7 @@ export async function shutDown(modules: Modules): Promise<StopReport> {
   // Do not send queued requests to providers any more.
   for (const { provider } of peers.values()) if (provider?.isNode === false) provider.pacer.paused = true;
   for (const stream of modules.registry.allStreams()) if (stream.command?.isWaiting) stream.end(STOPPING);
+  modules.registry.gates.retryParked();
   // The handover in a cluster has already used part of the time for recordings, posts and the calls from before it.
   const { waiting: pushes } = modules.pushMessages;
   const unsentBytes = () => clustering.services?.senders.unsentBytes ?? 0;

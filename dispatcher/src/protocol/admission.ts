@@ -8,7 +8,7 @@ import { ADAPTED } from '../handlers/adapter/host.js';
 import { addUser } from '../params/per-user.js';
 import type { FormerPeers } from '../peers/former-peers.js';
 import type { Peer } from '../peers/peer.js';
-import type { Overflow, ServiceDefinition } from '../routing/service.js';
+import { needsUser, type Overflow, type ServiceDefinition } from '../routing/service.js';
 import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
 import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
@@ -45,7 +45,7 @@ export interface Admission {
 export const unknownService = (code: number): TrunklineError =>
   new TrunklineError('UNKNOWN_SERVICE', `no service has the code ${code}`);
 
-const NO_RELAYS = 'is per user, so a relay cannot subscribe to it: connect to the dispatcher of its providers';
+const NO_RELAYS = 'depends on the user, so a relay cannot subscribe to it: connect to the dispatcher of its providers';
 
 /** Relays of other releases match this text, so it must not change. */
 const OVERSIZED = 'bytes long, but the service allows';
@@ -117,10 +117,11 @@ export class ClientAdmission implements Admission {
   ) {}
 
   streamParams(service: Service, fields: payload.KeyedRequest, peer: Peer, code: number): string {
-    const { perUser, name } = service.definition;
+    const { definition } = service;
     try {
       if (fields.userVerified) throw new TrunklineError('FORBIDDEN', 'only a cluster node may set user_verified');
-      if (perUser && peer.isDownstream) throw new TrunklineError('FORBIDDEN', `service ${name} ${NO_RELAYS}`);
+      if (peer.isDownstream && needsUser(definition))
+        throw new TrunklineError('FORBIDDEN', `service ${definition.name} ${NO_RELAYS}`);
       return clientParamsOf(service, fields.key, peer.principal);
     } catch (error) {
       if (error instanceof TrunklineError && error.code === 'FORBIDDEN')
@@ -134,6 +135,8 @@ export class ClientAdmission implements Admission {
     checkParams(service, fields.key);
     peer.core.claimWarnings.check(peer.principal, { code, params: fields.key });
     if (!peer.principal.role.allowsStream(code, fields.key)) throw peer.forbidden('subscribe', code);
+    const dispute = service.owner.gates.refusalOf(code);
+    if (dispute !== undefined) throw dispute;
     if (service.subscribers >= limits.maxSubscribers && !this.reclaimSubscriber(peer, service)) {
       throw new TrunklineError(
         'LIMIT_EXCEEDED',
@@ -143,7 +146,7 @@ export class ClientAdmission implements Admission {
         },
       );
     }
-    if (peer.requests.size >= this.limits.maxSubscriptions) {
+    if (peer.requestCount >= this.limits.maxSubscriptions) {
       throw peer.exceeded(
         'subscriptions',
         `the session has reached its limit of ${this.limits.maxSubscriptions} subscriptions`,

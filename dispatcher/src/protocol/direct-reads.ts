@@ -88,7 +88,8 @@ export class DirectReads {
   }
 
   private isAllowed({ principal, address }: Reader, { service, code, params, filter }: Read): boolean {
-    const { limits, returnHandlers } = service.definition;
+    const { limits, returnHandlers, authorize } = service.definition;
+    if (authorize !== undefined || this.registry.gates.refusalOf(code) !== undefined) return false;
     // A user has at most one filter per subscription.
     const maxFilters = filter === '' ? Number.POSITIVE_INFINITY : principal.role.lowestLimit('maxFilters');
     if (Number.isFinite(maxFilters) && this.core.users.find(principal, address).subscriptions >= maxFilters)

@@ -44,6 +44,7 @@ function separate(peer: Peer, member: StreamMember, request: number): void {
   inheritWait(dedicated, member);
   member.removeRequest(request);
   stream.join(dedicated);
+  service.owner.gates.of(member)?.add(dedicated);
   peer.requests.set(request, dedicated);
   // Start the new subscription paused. The caller then applies the flow-control limit that the client asked for. Pausing
   // can shrink the buffers of other slow subscribers, so it must precede the listing of the backlog.

@@ -128,7 +128,8 @@ export class PushMessages {
 /** @throws TrunklineError REQUEST_INVALID if the sender takes the service for another kind. */
 function checkDeclared({ definition }: Service, declared: string): void {
   const own = declarationOf(definition);
-  if (declared === '' || declared === own) return;
+  // A sender need not know who may read its events.
+  if (declared === '' || declared === own || declared === declarationOf(definition, 0)) return;
   throw new TrunklineError(
     'REQUEST_INVALID',
     `the sender declares service ${definition.name} as ${JSON.stringify(shortened(declared))}, but the dispatcher has it as "${own}": give both the same contract`,

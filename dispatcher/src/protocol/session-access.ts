@@ -5,6 +5,7 @@ import type { PrincipalHolder } from '../access/live-principals.js';
 import type { AccessRole } from '../access/role.js';
 import { reportedUser } from '../access/user-name.js';
 import type { Peer } from '../peers/peer.js';
+import { needsUser } from '../routing/service.js';
 import { unknownOutcome } from '../streams/commands/command.js';
 import { revoke } from '../streams/delivery/announcements.js';
 import { groupOf } from '../streams/delivery/lane.js';
@@ -28,9 +29,9 @@ export class SessionAccess implements PrincipalHolder {
     // The client would otherwise close at its next reconnect, long after the reload that has caused it.
     if (session.state === 'open' && session.peerHas('identity'))
       session.send({ type: Type.EXPIRY }, payload.expiry.encode({ user: reportedUser(principal) }));
-    const message = 'the service is per user, and a reload has changed the name of the client: subscribe again';
+    const message = 'the service depends on the user, and a reload has changed the name of the client: subscribe again';
     for (const member of subscriptionsOf(this.peer)) {
-      if (isPerUser(member)) forbid(member, message);
+      if (dependsOnUser(member)) forbid(member, message);
     }
   }
 
@@ -54,7 +55,7 @@ export class SessionAccess implements PrincipalHolder {
   }
 }
 
-export const isPerUser = ({ lane }: StreamMember): boolean => lane.stream.service.definition.perUser === true;
+export const dependsOnUser = ({ lane }: StreamMember): boolean => needsUser(lane.stream.service.definition);
 
 function forbid(member: StreamMember, message: string): void {
   revoke(member, member.lane.stream.command === undefined ? { code: 'FORBIDDEN', message } : unknownOutcome(message));

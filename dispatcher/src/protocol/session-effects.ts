@@ -10,7 +10,7 @@ import { ForwardingTable } from '../routing/forwarding-table.js';
 import { isOpen } from '../routing/plan/clients.js';
 import { type Effect, labelOf } from '../routing/plan/effect.js';
 import type { StreamMember } from '../streams/delivery/member.js';
-import { isPerUser, judgeRole, subscriptionsOf } from './session-access.js';
+import { dependsOnUser, judgeRole, subscriptionsOf } from './session-access.js';
 
 /** The connected clients, and the names of the queues that they use. */
 interface Connected {
@@ -95,7 +95,7 @@ class Losses {
       isRenamedUser(reportedUser(principal), reportedUser(next));
     if (!closes && kept !== undefined && kept.name !== principal.name) {
       for (const member of subscriptionsOf(peer))
-        if (isPerUser(member)) this.atService(member.code, 'renamed', member.requestCount);
+        if (dependsOnUser(member)) this.atService(member.code, 'renamed', member.requestCount);
     }
     if (!closes && kept?.role.equals(principal.role)) return;
     const role = closes ? undefined : next?.role;

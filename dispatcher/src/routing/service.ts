@@ -35,6 +35,10 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   readonly push?: true;
   /** Set if the dispatcher sets the param `user`, which `params` then does not describe. */
   readonly perUser?: true;
+  /** Set if a client may use the service only while a per-user value is `true`. */
+  readonly authorize?: Authorization;
+  /** Set if another service names this one in `authorize`. */
+  readonly isAuthorizer?: true;
   /** Set if the service has a relay. Lists the options that it takes from the upstream dispatcher. */
   readonly inherits?: readonly InheritedOption[];
   /** Set if a feed or a running command has `keep` only by default, so that its responses may be events. */
@@ -58,6 +62,17 @@ export interface ServiceDefinition extends Omit<ValueOf<typeof serviceOptions>, 
   /** The queue or exchange into which responses are recorded, if any. */
   readonly record?: RecordDefinition;
 }
+
+export interface Authorization {
+  /** The code of the authorizer. */
+  readonly code: number;
+  /** The names of the params that the authorizer declares, in ascending order. */
+  readonly scope: readonly string[];
+}
+
+/** Whether the dispatcher must know the user of each request, which a relay cannot tell it. */
+export const needsUser = ({ perUser, authorize }: ServiceDefinition): boolean =>
+  perUser === true || authorize !== undefined;
 
 /** Returns the kind of a service without `serves` and `push`. */
 export function impliedKind({ keep, cache }: Pick<ServiceDefinition, 'keep' | 'cache'>, mayBeEvents: boolean): Kind {
@@ -92,11 +107,15 @@ const isUndeclared = (definition: ServiceDefinition): boolean =>
   definition.kind === 'plain' || (definition.kind === 'events' && !declaresEvents(definition));
 
 /** Returns the text with which a provider or publisher compares its own definition of a service (PROTOCOL.md §46.3). */
-export function declarationOf(definition: ServiceDefinition): string {
+export function declarationOf(definition: ServiceDefinition, authorizer = definition.authorize?.code ?? 0): string {
   const kind = isUndeclared(definition) ? 'stream' : definition.kind;
   const name = definition.idempotent ? `idempotent ${kind}` : kind;
-  return definition.perUser ? `${name} per user` : name;
+  return `${name}${authorizer === 0 ? '' : ` authorized by ${authorizer}`}${definition.perUser ? ' per user' : ''}`;
 }
+
+/** Returns the text with which nodes compare a service that has `authorize`, or else undefined (PROTOCOL.md §46.2). */
+export const protectionOf = (definition: ServiceDefinition): string | undefined =>
+  definition.authorize && `${declarationOf(definition)} for ${JSON.stringify(definition.authorize.scope)}`;
 
 export interface RecordDefinition {
   /** Service code of the target queue. Undefined if `exchange` is set. */

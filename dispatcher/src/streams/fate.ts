@@ -26,9 +26,9 @@ export interface Adoption {
  */
 type Fate = Adoption | 'missesPosts' | 'otherKind';
 
-/** Whether `perUser` is turned on or off. The stream then ends before any other stream meets its fate. */
+/** Whether `perUser` or `authorize` changes. The stream then ends before any other stream meets its fate. */
 export const changesUsers = ({ service }: Stream, next: ServiceDefinition): boolean =>
-  service.definition.perUser !== next.perUser;
+  service.definition.perUser !== next.perUser || !sameValue(service.definition.authorize, next.authorize);
 
 export function fateOf(stream: Stream, before: ServiceDefinition | undefined, next: ServiceDefinition): Fate {
   if (stream.command !== undefined && next.kind !== 'command') return 'otherKind';

@@ -54,6 +54,10 @@ const OUTCOMES = {
   ],
   pushed: ['ended', (count) => `${counted(count, 'stream ends', 'streams end')}, because the params of posts change`],
   users: ['ended', (count) => `${counted(count, 'stream ends', 'streams end')}, because "perUser" changes`],
+  authorizer: [
+    'ended',
+    (count) => `${counted(count, 'stream starts', 'streams start')} over, because "authorize" changes`,
+  ],
   commands: [
     'ended',
     (count) => `${counted(count, 'command ends', 'commands end')}, with OUTCOME_UNKNOWN if already started`,
@@ -121,7 +125,7 @@ export function streamEffects(
       continue;
     }
     if (changesUsers(stream, definition)) {
-      add(before, 'users');
+      add(before, before.perUser === definition.perUser ? 'authorizer' : 'users');
       continue;
     }
     const outcome = outcomeOf(stream, definition, changes, registry.offers);

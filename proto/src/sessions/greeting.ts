@@ -57,6 +57,7 @@ export const FEATURES = [
   'overdue',
   'late',
   'identity',
+  'authorize',
 ] as const;
 export type Feature = (typeof FEATURES)[number];
 

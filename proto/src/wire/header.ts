@@ -83,6 +83,7 @@ export const Type = {
   PUSH: 64,
   PUSHED: 65,
   SKIP: 66,
+  PAUSE: 75,
 } as const;
 /**
  * What a LOAD message reports in its `sequence` field (PROTOCOL.md §31).

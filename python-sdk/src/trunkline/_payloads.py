@@ -96,6 +96,7 @@ class Request(Payload):
     reports_ends: bool = False
     generated_key: bool = False
     repeat: bool = False
+    protection: str = ""
 
 
 @dataclass

@@ -308,6 +308,12 @@ class RequestTable:
             case Type.NOTICE:
                 if notice := decode(payloads.Notice, frame):
                     self._on_notice(notice)
+            case Type.PAUSE:
+                # The request has to pass its authorizer again, and resumes as after a reconnect (PROTOCOL.md §46.4).
+                if (paused := self._readers.get(frame.route.line)) is not None:
+                    self._detach(paused, (decode(payloads.Status, frame) or payloads.Status()).reason)
+                    if not paused.is_ended:
+                        self._send(paused)
             case Type.DETACH:
                 # Each caller has its own request, so there is no sharing to stop (M-183).
                 pass

@@ -321,6 +321,8 @@ class TableState:
             error = None if self._is_complete else TrunklineError._of_call("BODY_INVALID", UNDECODED)
             self.finish(error, "the stream has completed")
         else:
+            if failure is not None and failure.code == "FORBIDDEN":
+                self.empty()
             self.finish(failure or incomplete_answer("history"))
 
     def _on_loss(self) -> None:

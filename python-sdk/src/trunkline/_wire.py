@@ -24,6 +24,7 @@ class Type(IntEnum):
     ACCEPTED, REFUSED, END, STATUS, GAP, OFFER, WITHDRAW, NOTICE, POSITION, ROUTES, SHARE, SYNC, IDLE = range(32, 45)
     PUBLISH, PUBLISHED, ACK, NACK, EXTEND, SETTLED, RECALL, FLOW, AGAIN, TIMESTAMP, RENEW, EXPIRY = range(48, 60)
     LOAD, DETACH, MARKED, BEHIND, PUSH, PUSHED, SKIP = range(60, 67)
+    PAUSE = 75
 
 
 # The bit in the `sequence` of a BEHIND message that says that the responses are late (M-203).

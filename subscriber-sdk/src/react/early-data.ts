@@ -2,7 +2,7 @@
 import { isSameValue } from '../same-value.js';
 import type { Login } from './login.js';
 import type { Store } from './store.js';
-import type { Early, View } from './stores.js';
+import { type Early, isForbidden, type View } from './stores.js';
 import type { EarlyData } from './types.js';
 
 interface Target {
@@ -15,7 +15,7 @@ interface Start<Data> extends Target {
   readonly early: Early<Data> | undefined;
   /** The latest data that the hook has had in this login. */
   readonly previous: Data | undefined;
-  /** Whether `initialData` was left over from other params. */
+  /** Whether `initialData` was left over from other params, or from before a loss of access. */
   readonly isInitialDataForeign: boolean;
 }
 
@@ -43,12 +43,13 @@ export function startOf<Data, Given>(
   const sameLogin = last?.login === login ? last : undefined;
   const view = sameLogin?.store.getSnapshot();
   const held = view?.origin === 'own' ? view : undefined;
-  const previous = held === undefined ? sameLogin?.previous : held.data;
+  const wasForbidden = view !== undefined && isForbidden(view);
+  const previous = held !== undefined || wasForbidden ? held?.data : sameLogin?.previous;
 
   const initial = login.followsUser ? undefined : dataOf(wanted.initialData);
   const isInitialDataForeign =
     last !== undefined &&
-    (last.request !== request || last.isInitialDataForeign) &&
+    (last.request !== request || last.isInitialDataForeign || wasForbidden) &&
     isSameValue(comparable(initial), comparable(dataOf(lastInitialData)));
 
   const early = (): Early<Data> | undefined => {

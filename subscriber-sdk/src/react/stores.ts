@@ -23,10 +23,12 @@ export interface View<Data> extends HookState {
   readonly origin: Early<Data>['origin'] | 'partial';
 }
 
-/** Returns the view of a table that has not loaded. An error removes a placeholder, but not the hook's own data. */
+export const isForbidden = ({ error }: Pick<HookState, 'error'>): boolean => error?.code === 'FORBIDDEN';
+
+/** Returns the view of a table that has not loaded. An error removes a placeholder, but only FORBIDDEN the hook's own data. */
 export function unloaded<Data>(state: HookState, early: Early<Data> | undefined, partial: () => Data): View<Data> {
   const hasEnded = state.status === 'ended';
-  if (early === undefined || (hasEnded && early.origin === 'placeholder'))
+  if (early === undefined || isForbidden(state) || (hasEnded && early.origin === 'placeholder'))
     return { ...state, data: partial(), origin: 'partial' };
   if (hasEnded) return { ...state, ...early };
   return { ...state, ...early, status: 'stale', reason: state.reason || 'waiting for the current state' };
@@ -74,6 +76,10 @@ export function tableStore<Value, Data>(
     const changed = () => {
       const { status, error } = table;
       hasLoaded ||= status === 'ended' ? error === undefined && client.state !== 'closed' : status !== 'loading';
+      if (isForbidden(table)) {
+        hasLoaded = false;
+        early = undefined;
+      }
       inNextFrame(show);
     };
     const unlistenChange = table.on('change', () => {

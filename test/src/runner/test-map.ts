@@ -41,7 +41,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'dispatcher/src/daemon': [...dispatcher('daemon-lifecycle', 'embedding', 'reload', 'shutdown'), 'process'],
   'dispatcher/src/filters': dispatcher('filters', 'streams'),
   'dispatcher/src/handlers': [...dispatcher('handlers', 'providers', 'streams'), 'examples/handlers'],
-  'dispatcher/src/http': [...dispatcher('http', 'commands', 'per-user', 'waiting'), 'monitoring'],
+  'dispatcher/src/http': [...dispatcher('http', 'authorize', 'commands', 'per-user', 'waiting'), 'monitoring'],
   'dispatcher/src/memory': ['dispatcher/memory'],
   'dispatcher/src/options': [...dispatcher('config', 'reload'), 'api'],
   'dispatcher/src/bodies': [...dispatcher('contracts'), 'sources/declared-body'],
@@ -55,7 +55,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'dispatcher/src/sources': ['sources'],
   'dispatcher/src/stores': ['dispatcher/stores', 'backup'],
   'dispatcher/src/streams': [
-    ...dispatcher('streams', 'commands', 'per-user', 'providers', 'relay'),
+    ...dispatcher('streams', 'authorize', 'commands', 'per-user', 'providers', 'relay'),
     'subscriber',
     'sim/calls',
     'sim/commands',

@@ -14,7 +14,8 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   share: isCount,
   codes: isRanges,
   silent: isRanges,
-  merged: optional((value) => isObject(value) && Object.values(value).every(isRanges)),
+  merged: optional(isNamedRanges),
+  authorizations: optional(isNamedRanges),
   addresses: isTexts,
   key: isText,
   table: isText,
@@ -47,6 +48,10 @@ function isTexts(value: unknown): boolean {
 
 function isRanges(value: unknown): boolean {
   return Array.isArray(value) && value.length % 2 === 0 && value.every(isCount);
+}
+
+function isNamedRanges(value: unknown): boolean {
+  return isObject(value) && Object.values(value).every(isRanges);
 }
 
 function isTerms(value: unknown): boolean {

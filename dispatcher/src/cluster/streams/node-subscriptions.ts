@@ -69,6 +69,9 @@ export const nodeAdmission: Admission = {
     const { placement } = service;
     if (fields.userVerified !== service.definition.perUser)
       throw new TrunklineError('NOT_PROVIDED', 'the option "perUser" differs at the owner node', { retryable: true });
+    // Otherwise a node with an outdated file would serve the stream without asking the authorizer.
+    if (fields.protection !== service.protection)
+      throw new TrunklineError('NOT_PROVIDED', 'the option "authorize" differs at the owner node', { retryable: true });
     // A service with `cache` ignores the key.
     const execution = service.definition.cache === undefined ? fields.execution : '';
     if (placement?.servesNodes(code, fields.key, execution) !== true) {

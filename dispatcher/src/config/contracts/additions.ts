@@ -11,7 +11,7 @@ export interface Addition {
 }
 
 /** The options that providers and callers take from the definition. */
-const FIXED = ['kind', 'serves', 'push', 'params', 'perUser', 'maxWait', 'idempotent'];
+const FIXED = ['kind', 'serves', 'push', 'params', 'perUser', 'authorize', 'maxWait', 'idempotent'];
 
 const modeOf = (keep: unknown): unknown => (isObject(keep) ? Object.keys(keep)[0] : keep);
 

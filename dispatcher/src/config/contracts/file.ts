@@ -7,7 +7,7 @@ import { validateContract } from '../validator.js';
 import { type ContractService, FORMAT, type Kind } from './schema.js';
 
 /** The fields that each kind can have besides `code`, `kind` and `body`. */
-const LIVE = ['params', 'defaults', 'perUser'];
+const LIVE = ['params', 'defaults', 'perUser', 'authorize', 'public'];
 const FIELDS: Readonly<Record<Kind, readonly string[]>> = {
   value: LIVE,
   table: LIVE,
@@ -25,7 +25,16 @@ export function servicesOf(document: JsonDocument): Map<string, ContractService>
   if (value === undefined || !hasKnownFormat(document) || !checkSchema(document, validateContract)) return undefined;
   const services = new Map(Object.entries((value as { services: Record<string, ContractService> }).services));
   for (const [name, service] of services) checkService(document, ['services', name], service);
+  checkAuthorizerBodies(document, services);
   return document.hasProblems ? undefined : services;
+}
+
+function checkAuthorizerBodies(document: JsonDocument, services: ReadonlyMap<string, ContractService>): void {
+  const authorizers = new Set(services.values().map(({ authorize }) => authorize));
+  for (const [name, { code, body }] of services) {
+    if (authorizers.has(code) && isObject(body) && body.type !== 'boolean')
+      document.report(['services', name, 'body'], 'the body of an authorizer must be a boolean');
+  }
 }
 
 function hasKnownFormat(document: JsonDocument): boolean {

@@ -204,7 +204,7 @@ export class Contracts {
     const names = [...this.indexes].map((index) => (this.services[index] as { name: string }).name);
     for (const [name, { index }] of this.additions) {
       const message = this.omitted.has(name)
-        ? `an edge does not serve "${name}", because queues, commands and per-user services cannot be relayed; remove this entry`
+        ? `an edge does not serve "${name}", because queues, commands, and per-user and authorized services cannot be relayed; remove this entry`
         : `no contract has a service named ${JSON.stringify(name)}${hint(name, names) || '; add "code" to define a service'}`;
       this.discard(index, this.isComplete ? message : undefined);
     }

@@ -22,8 +22,8 @@ const IMPLIED: Readonly<Record<Kind, Dictionary>> = {
 export const MAX_DELIVERIES = 10;
 
 /** Whether an edge can obtain a service from a central dispatcher. */
-export const canBeRelayed = ({ kind, perUser }: ContractService): boolean =>
-  kind !== 'queue' && kind !== 'command' && perUser !== true;
+export const canBeRelayed = ({ kind, perUser, authorize }: ContractService): boolean =>
+  kind !== 'queue' && kind !== 'command' && perUser !== true && authorize === undefined;
 
 /** Whether the dispatcher enforces the whole schema of the params, because no handler runs the original schema. */
 export const enforcesParams = ({ kind }: ContractService, supplier: Supplier): boolean =>
@@ -31,7 +31,7 @@ export const enforcesParams = ({ kind }: ContractService, supplier: Supplier): b
 
 /** Returns the entry of `services` that a definition stands for. */
 export function entryOf(service: ContractService, supplier: Supplier, defaults: Dictionary): Dictionary {
-  const { kind, params, body: _, defaults: __, ...settings } = service;
+  const { kind, params, body: _, defaults: __, public: ___, ...settings } = service;
   const entry: Record<string, unknown> = { kind: 'live', ...IMPLIED[kind], ...settings };
   if (kind === 'queue') return entry;
   if (supplier === 'source' && kind !== 'command') {

@@ -40,6 +40,8 @@ const contractService = section('', {
   body: jsonSchema,
   defaults: list('a list of params such as ["params.speed"]', '', string('a string', '')),
   perUser: flag(''),
+  authorize: integer(1, maxCode, ''),
+  public: flag(''),
   deadline: setting,
   maxWait: setting,
   idempotent: flag(''),

@@ -7,7 +7,7 @@ import { ForwardingTable } from '../../routing/forwarding-table.js';
 import { claimableRoles } from '../../routing/plan/clients.js';
 import { quoted } from '../../routing/plan/effect.js';
 import { common, without } from '../../routing/plan/permission-changes.js';
-import { declaresRuns, type ServiceDefinition } from '../../routing/service.js';
+import { declaresRuns, needsUser, type ServiceDefinition } from '../../routing/service.js';
 import type { Entries, Entry, Finding, ValidFile } from './finding.js';
 
 const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
@@ -29,7 +29,7 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
       if (!isSeparated(service, role) && without(codes, restricted).length > 0) open.add(service);
     }
     for (const service of open) {
-      const remedy = `set "perUser" on the service, or compare its params with "claims" in the role's "restrict"`;
+      const remedy = `set "perUser" or "authorize" on the service, or compare its params with "claims" in the role's "restrict"`;
       yield anyUser(role, entries.ofService(service), 'request', remedy);
     }
     for (const { code } of readsClaims(role.filter) ? [] : queues) {
@@ -41,7 +41,7 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
 
 /** A filter hides the responses of other users, but a call for another user would still run. */
 function isSeparated(service: ServiceDefinition, { filter }: RoleDefinition): boolean {
-  return service.perUser === true || (!declaresRuns(service) && readsClaims(filter));
+  return needsUser(service) || (!declaresRuns(service) && readsClaims(filter));
 }
 
 function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: string): Finding {

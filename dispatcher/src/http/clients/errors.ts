@@ -50,6 +50,10 @@ export function errorFields({ code, message, retryable, position, exit }: Ending
 }
 
 /** Decodes a REFUSED message. */
+/** Returns the error for a request that the dispatcher has paused. Its client resumes it as after a lost connection. */
+export const pauseOf = (batch: Uint8Array, at: number): TrunklineError =>
+  new SessionError('DISCONNECTED', payload.readPayload(payload.status, batch, at).reason, { retryable: true });
+
 export function refusalOf(batch: Uint8Array, at: number): TrunklineError {
   const { code, message, retryable, position } = payload.readPayload(payload.refused, batch, at);
   const more = { retryable, position: position || undefined };

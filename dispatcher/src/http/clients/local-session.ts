@@ -35,6 +35,7 @@ const FEATURES = [
   'load',
   'marks',
   'skip',
+  'authorize',
 ];
 const NONCE_BYTES = 9;
 const NONE = new Uint8Array(0);

@@ -17,7 +17,7 @@ import { isSuccess } from '../../providers/upstream.js';
 import { ResumePosition } from '../../streams/delivery/resume-position.js';
 import { LOADING_REASON } from '../../streams/retained/load.js';
 import type { HttpResponder } from '../responses.js';
-import { type Ending, endingOf, errorFields, refusalOf } from './errors.js';
+import { type Ending, endingOf, errorFields, pauseOf, refusalOf } from './errors.js';
 import { type EventCache, type EventFormat, NDJSON } from './event-formats.js';
 import { EMPTY_SUFFIX, END_ID, type EventId, toBase64 } from './event-id.js';
 import { EventSocket, type SocketServices } from './event-socket.js';
@@ -170,6 +170,7 @@ export class StreamResponse implements SessionListener {
     if (this.isGone) return;
     if (type === Type.ACCEPTED) this.accepted(batch, at);
     else if (type === Type.REFUSED) this.closed(refusalOf(batch, at));
+    else if (type === Type.PAUSE) this.closed(pauseOf(batch, at));
     else if (type === Type.END) this.finish(endingOf(batch, at));
     else if (type === Type.GAP) this.gap(payload.readPayload(payload.gap, batch, at));
     else if (type === Type.POSITION) this.moved(readU53(batch, at + OFFSET.sequence));

@@ -1,6 +1,7 @@
 import { BACKOFF_TITLE, backoff } from '../backoff.js';
 import { defaultsOf, distinctAndNotEmpty, either, list, section, shorthand } from '../containers.js';
 import type { In, InputOf } from '../option.js';
+import { maxCode } from '../units.js';
 import {
   amqpName,
   choice,
@@ -215,6 +216,12 @@ export const ownServiceOptions = {
   perUser: flag(
     'Whether the dispatcher sets the param `user` to the name of the client, so that [each user has separate streams](authorization.md#per-user-services).',
   ).having({ defaultText: '`false`' }),
+  authorize: either(
+    'the name or code of a per-user value',
+    'The name or code of a per-user boolean value. A client can use this service only while [that value is `true`](teams.md) for its user and params.',
+    integer(1, maxCode, ''),
+    nonEmpty('a name', ''),
+  ),
   serves: choice(
     ['calls', 'events', 'commands'],
     '`"calls"` declares [calls](calls.md#declared-calls), whose runs continue without callers until they end or the required `deadline` passes. `"events"` declares [events](providers.md#events) that never end, so that exceptions are retried and a gap also precedes the first event. `"commands"` declares [writes](commands.md), which Trunkline never starts twice, and also requires `deadline`.',

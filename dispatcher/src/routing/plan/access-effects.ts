@@ -42,11 +42,11 @@ export function accessEffects(running: Configuration, next: Configuration): Effe
   const [old, fresh] = [entriesOf(running), entriesOf(next)];
   const arrivals = arrivalsOf(old, fresh);
   const renamed = amqpRenames(running, next);
-  const perUser = perUserChanges(running, next);
+  const separations = SEPARATIONS.map((each) => separationChanges(each, running, next));
   const effects = groupClients(running, next).flatMap((clients) => [
     ...roleEffects(clients, old, fresh),
     ...arrivalEffects(clients, arrivals),
-    ...perUserEffects(clients, perUser, fresh),
+    ...separations.flatMap((changes) => separationEffects(clients, changes, fresh)),
     ...amqpNameEffects(clients, renamed),
   ]);
   return [...effects, ...admissionEffects(running, next)];
@@ -188,30 +188,34 @@ function arrivalEffects(clients: Clients, arrivals: readonly Arrival[]): Effect[
   });
 }
 
-const PER_USER_TEXTS = {
-  restricted: '"perUser" now limits each client to its own data in',
-  unrestricted: '"perUser" no longer limits each client to its own data in',
-};
-type PerUserChanges = Record<keyof typeof PER_USER_TEXTS, readonly AllowedCodes[]>;
+/** The service options that keep the data of users apart. */
+const SEPARATIONS = [
+  { option: 'perUser', limit: 'limits each client to its own data in' },
+  { option: 'authorize', limit: 'limits clients to the data that the application allows in' },
+] as const;
+type Separation = (typeof SEPARATIONS)[number];
+type SeparationChanges = Separation & Record<'restricted' | 'unrestricted', readonly AllowedCodes[]>;
 
-/** Returns the codes that gain or lose `perUser`, also by passing to another entry. */
-function perUserChanges(running: Configuration, next: Configuration): PerUserChanges {
+/** Returns the codes that gain or lose an option, also by passing to another entry. */
+function separationChanges(separation: Separation, running: Configuration, next: Configuration): SeparationChanges {
   const [old, fresh] = [running, next].map(({ services }) => new ForwardingTable(services).pieces());
-  const codes = (pieces: typeof old, perUser: true | undefined) =>
-    joinedCodes(pieces!.filter(({ service }) => service.perUser === perUser));
+  const codes = (pieces: typeof old, isSet: boolean) =>
+    joinedCodes(pieces!.filter(({ service }) => (service[separation.option] !== undefined) === isSet));
   return {
-    restricted: common(codes(old, undefined), codes(fresh, true)),
-    unrestricted: common(codes(old, true), codes(fresh, undefined)),
+    ...separation,
+    restricted: common(codes(old, false), codes(fresh, true)),
+    unrestricted: common(codes(old, true), codes(fresh, false)),
   };
 }
 
-function perUserEffects(clients: Clients, changes: PerUserChanges, entries: readonly Entry[]): Effect[] {
+function separationEffects(clients: Clients, changes: SeparationChanges, entries: readonly Entry[]): Effect[] {
   const { after } = clients;
   if (after === undefined) return [];
   return (['restricted', 'unrestricted'] as const).flatMap((kind) => {
     const ranges = common(changes[kind], codesOf(after, 'subscribe'));
     if (ranges.length === 0) return [];
-    const what = `${PER_USER_TEXTS[kind]} ${codesText(ranges, entries, 'subscribe')}`;
+    const change = `"${changes.option}" ${kind === 'restricted' ? 'now' : 'no longer'} ${changes.limit}`;
+    const what = `${change} ${codesText(ranges, entries, 'subscribe')}`;
     return effectOf(kind, clients, what, { subscribe: ranges.map(rangeText) });
   });
 }

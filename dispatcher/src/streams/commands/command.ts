@@ -27,6 +27,8 @@ export interface Attempt extends OutcomeKey {
   readonly isResend: boolean;
   /** Whether the caller has marked it as the repeat of an attempt whose outcome is unknown. */
   readonly isRepeat: boolean;
+  /** Time for which the attempt has waited for an authorizer, in ms. */
+  readonly waited: number;
 }
 
 /** Whether an attempt may have started a run of which nothing is known here. */
@@ -151,7 +153,7 @@ export class Command implements UpstreamCommand, TimerOwner {
     if (!this.isHeld) this.assign();
     if (!this.isWaiting || stream.isClosed) return;
     this.wait = new Timer(this);
-    stream.core.context.timers.start(this.wait, this.maxWait);
+    stream.core.context.timers.start(this.wait, Math.max(0, this.maxWait - this.attempt.waited));
   }
 
   /** Chooses a provider, but not before the earlier commands that a bulk task is moving. */

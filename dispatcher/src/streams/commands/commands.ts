@@ -91,7 +91,7 @@ export class Commands {
    * Notes the arrival of a command. Returns undefined if it must be ignored, because its client has left the session, and
    * may already have received a retryable error.
    */
-  arrived(peer: Peer, code: number, fields: payload.KeyedRequest): Attempt | undefined {
+  arrived(peer: Peer, code: number, fields: payload.KeyedRequest, waited = 0): Attempt | undefined {
     const { request, origin, execution: key = '', key: params } = fields;
     const { session } = peer;
     const scope = scopeOf(peer);
@@ -109,6 +109,7 @@ export class Commands {
       request,
       isResend: origin !== undefined,
       isRepeat: fields.repeat === true,
+      waited,
     };
   }
 

@@ -1,0 +1,197 @@
+// Enforces one decision of an authorizer at the dispatcher of its user (PROTOCOL.md §46.4):
+//
+// 1. A request passes while the decision is `allowed`, is refused while it is `denied`, and is parked otherwise.
+// 2. The subscriptions that have passed are cut off when the decision changes, before the next response of any stream.
+// 3. The gate keeps the decision's stream open while it has requests or subscriptions, and then lets it linger.
+import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
+import type { Peer } from '../../peers/peer.js';
+import type { Ending } from '../../providers/upstream.js';
+import { declaresRuns } from '../../routing/service.js';
+import { pause, revocationOf, revoke } from '../delivery/announcements.js';
+import type { StreamMember } from '../delivery/member.js';
+import type { Stream } from '../stream.js';
+import { type Decision, decisionOf } from './decision.js';
+import type { Parked } from './parked.js';
+
+/** How long an unused decision stays open, and a paused subscription's stream, in ms. A reconnect then needs no new run. */
+const LINGER = 30_000;
+/** Interval for checking whether the backlogs of ended subscriptions have been sent, in ms. */
+const SWEEP = 1000;
+
+/** The indexes that `Gates` keeps. */
+export interface GateOwner {
+  readonly all: Set<Gate>;
+  readonly byMember: WeakMap<StreamMember, Gate>;
+}
+
+const hasBacklog = ({ newestEntry, peer }: StreamMember) => newestEntry !== undefined && peer.session.state === 'open';
+
+export class Gate implements TimerOwner {
+  private readonly members = new Set<StreamMember>();
+  /** The subscriptions whose stream has ended while they had a backlog, which a denial must still discard. */
+  private readonly draining = new Set<StreamMember>();
+  readonly parked = new Set<Parked>();
+  private readonly sweep = new Timer(this);
+  private ending: Ending | undefined = undefined;
+  private isDue = false;
+
+  /** @param usage The streams of the user, toward whose limit a lingering decision counts. */
+  constructor(
+    private readonly owner: GateOwner,
+    readonly stream: Stream,
+    private readonly usage: Peer['streams'],
+  ) {
+    owner.all.add(this);
+    stream.ensureState().gate = this;
+    stream.pin();
+    this.reviewSoon();
+  }
+
+  private get authorizer(): string {
+    return `the authorizer ${this.stream.service.definition.name}`;
+  }
+
+  /** Explains why requests wait. */
+  get obstacle(): { readonly code: 'NOT_PROVIDED' | 'TIMEOUT'; readonly message: string } {
+    const { stream, authorizer } = this;
+    if (!stream.served) return { code: 'NOT_PROVIDED', message: `${authorizer} has no provider` };
+    return {
+      code: 'TIMEOUT',
+      message: `${authorizer} ${stream.status === 'stale' ? 'is unavailable' : 'has not decided'}`,
+    };
+  }
+
+  /** The error of a decision that admits nobody and will not be waited for. */
+  private refusalAt(decision: Decision): Ending | undefined {
+    if (this.ending !== undefined) return this.ending;
+    if (decision === 'denied') return this.denial;
+    return decision === 'invalid' ? { code: 'REFUSED', message: `${this.authorizer} has sent no boolean` } : undefined;
+  }
+
+  private get denial(): Ending {
+    return { code: 'FORBIDDEN', message: `${this.authorizer} does not allow this user these params` };
+  }
+
+  /**
+   * Returns false if a request has to be parked. A new request does not overtake those that are.
+   * @throws TrunklineError if the request is refused.
+   */
+  admits(peer: Peer, code: number): boolean {
+    const decision = this.parked.size > 0 ? 'undecided' : decisionOf(this.stream);
+    const refusal = this.refusalAt(decision);
+    if (refusal === undefined) return decision === 'allowed';
+    audit(peer, code, refusal);
+    throw new TrunklineError(refusal.code, refusal.message, refusal);
+  }
+
+  add(member: StreamMember): void {
+    this.members.add(member);
+    this.owner.byMember.set(member, this);
+  }
+
+  left(member: StreamMember): void {
+    if (!this.members.delete(member)) return;
+    if (hasBacklog(member) && member.lane.stream.command === undefined) this.draining.add(member);
+    if (this.members.size === 0 || this.draining.size > 0) this.reviewSoon();
+  }
+
+  /** An authorizer that ends is an error. As an interruption, it would be run again without pause. */
+  ended({ code, message, retryable = false }: Ending): void {
+    const { authorizer } = this;
+    if (code === 'FORBIDDEN' && !retryable) this.ending = this.denial;
+    else if (code === 'PARAMS_INVALID') this.ending = { code, message, retryable };
+    else if (code === 'HANDLER_FAILED') this.ending = { code, message: `${authorizer} has failed`, retryable: true };
+    else
+      this.ending = { code: 'REFUSED', message: `${authorizer} must stay open, but has ended with ${code}`, retryable };
+  }
+
+  /** Called after every change of the decision's stream. */
+  review(): void {
+    this.cutOff(decisionOf(this.stream));
+    this.reviewSoon();
+  }
+
+  /** Requests are admitted after the current event, which may be in the middle of a delivery. */
+  reviewSoon(): void {
+    if (this.isDue) return;
+    this.isDue = true;
+    this.stream.core.context.flusher.add(this);
+  }
+
+  private cutOff(decision: Decision): void {
+    const refusal = this.refusalAt(decision);
+    if (refusal !== undefined) this.revokeAll(refusal);
+    else if (decision === 'undecided') this.pauseAll();
+  }
+
+  private revokeAll(refusal: Ending): void {
+    for (const member of this.members) {
+      const { stream } = member.lane;
+      // The command with which a user leaves a team must get its answer.
+      if (stream.command?.isWaiting === false) continue;
+      audit(member.peer, stream.code, refusal);
+      if (stream.command === undefined) revoke(member, refusal);
+      else stream.end(refusal);
+    }
+    for (const member of this.draining)
+      if (hasBacklog(member)) member.sendEndNow(revocationOf(member, refusal), refusal);
+    this.draining.clear();
+  }
+
+  /** Runs continue, because they have a deadline, and every deployment of a backend interrupts its authorizers. */
+  private pauseAll(): void {
+    for (const member of this.members) {
+      const { stream } = member.lane;
+      if (declaresRuns(stream.service.definition) || stream.command !== undefined) continue;
+      stream.ensureLinger().hold(LINGER);
+      pause(member, this.obstacle.message);
+    }
+  }
+
+  flush(): void {
+    const { stream, ending } = this;
+    const decision = decisionOf(stream);
+    this.isDue = false;
+    this.cutOff(decision);
+    if (ending !== undefined)
+      for (const parked of this.parked) {
+        audit(parked.peer, parked.code, ending);
+        parked.refuse(ending);
+      }
+    else if (decision !== 'undecided' || stream.isClosed) this.retryParked();
+    this.onTimer();
+  }
+
+  /** Repeats the whole admission of the parked requests, because their role or service may have changed. */
+  retryParked(): void {
+    const waiting = [...this.parked];
+    for (const parked of waiting) parked.cancel();
+    for (const parked of waiting) parked.retry();
+  }
+
+  onTimer(): void {
+    const { stream, draining, sweep } = this;
+    const { timers } = stream.core.context;
+    for (const member of draining) if (!hasBacklog(member)) draining.delete(member);
+    if (draining.size === 0) timers.stop(sweep);
+    else if (!sweep.active) timers.start(sweep, SWEEP);
+    if (this.members.size + draining.size + this.parked.size === 0) this.release();
+  }
+
+  /**
+   * A denial is not kept, or a user who has just joined would be refused. An unanswered run is, or clients that time out
+   * and retry would restart it forever.
+   */
+  private release(): void {
+    const { stream } = this;
+    if (!this.owner.all.delete(this)) return;
+    stream.ensureState().gate = undefined;
+    if (stream.isClosed) return;
+    stream.unpin(this.refusalAt(decisionOf(stream)) === undefined ? LINGER : 0);
+    if (stream.linger?.isUnused) stream.linger.charge(this.usage);
+  }
+}
+
+function audit(peer: Peer, code: number, refusal: Ending): void {
+  if (refusal.code === 'FORBIDDEN') peer.core.audit.note(peer.subject, 'subscribe', `${code}`, 'FORBIDDEN');
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { push } from '@trunkline/publisher/core';
+import { configure, noHandlers } from '../../support/memory-dispatcher.js';
+import { record } from '../../support/memory-system.js';
+import { access, authorizer, type Desk, INBOX, NEWS, places, RED, services, unprotected } from './desk.js';
+
+const [, [, start]] = places;
+
+function reloadOne(desk: Desk, node: 'owner' | 'dispatcher', list: object[]): void {
+  const dispatcher = desk.server[node];
+  dispatcher.reload({ ...dispatcher.configuration, services: configure(list, { access }).services }, noHandlers);
+}
+
+const messagesIn = (lines: string[]) => lines.filter((line) => !/^(end|error|live|stale|disconnected)/.test(line));
+
+for (const [what, outdated] of [
+  ['no authorizer', [authorizer, ...unprotected]],
+  ['another scope', [{ ...authorizer, params: { type: 'object' } }, ...services.slice(1)]],
+] as const) {
+  test(`a node whose file has ${what} serves nothing, whichever node owns the stream`, async () => {
+    for (const current of ['owner', 'dispatcher'] as const) {
+      const desk = await start([...outdated]);
+      desk.provider().provide(authorizer.code, ({ params, respond }) => void respond(!('team' in (params as object))));
+      const backend = desk.serveData();
+      // The providers of this harness connect to the owner, and so can a client.
+      const atOutdated = current === 'owner' ? desk.client('eve') : desk.clientAtOwner('eve');
+      const open = () => [NEWS, INBOX].map((code) => record(atOutdated.subscribe(code, RED)));
+      const before = open();
+      await desk.advance();
+      assert.deepEqual(before, [['live'], ['live']]);
+      reloadOne(desk, current, services);
+      await desk.advance();
+      const after = open();
+      await desk.advance(5000);
+      await desk.write('secret');
+      push(backend, INBOX, 'secret', RED).catch(() => {});
+      await desk.advance();
+      assert.deepEqual(messagesIn([...before, ...after].flat()), []);
+      assert.deepEqual(
+        after.map((lines) => lines.includes('end NOT_PROVIDED')),
+        [true, true],
+      );
+    }
+  });
+}
+
+test("an owner refuses a node's request without the declaration, before that node has read its lease", async () => {
+  const desk = await start();
+  desk.serveData();
+  desk.server.dispatcher.registry.gates.setDisputes = () => {};
+  reloadOne(desk, 'dispatcher', [authorizer, ...unprotected]);
+  const lines = record(desk.client('eve').subscribe(NEWS, RED));
+  await desk.advance(5000);
+  await desk.write('secret');
+  assert.deepEqual([messagesIn(lines), desk.runs.news], [[], 0]);
+  assert.ok(desk.server.owner.registry.service(NEWS)!.totals.refused > 0);
+});
