@@ -7,6 +7,7 @@ export {
   TrunklineProvider,
   useCall,
   useClient,
+  useCommand,
   useEvents,
   useTable,
   useValue,

@@ -1,12 +1,13 @@
 'use client';
 import type { Lenient } from '@trunkline/proto';
 import type { Client } from '@trunkline/subscriber/core';
-import { useLiveClient, useLiveProvider } from '@trunkline/subscriber/internal/react';
+import { useCheckedCommand, useLiveClient, useLiveProvider } from '@trunkline/subscriber/internal/react';
 import * as hooks from '@trunkline/subscriber/react';
 import type { ReactElement } from 'react';
 import { ContractCaller, type ContractMessage, type Reader, readers, withTimeout } from './caller.js';
 import type { ContractClient } from './client.js';
 import { type BodyOf, codeOf, type MayOmit, type ParamsAnd, type ParamsOf, type Service } from './service.js';
+import { parse } from './validation.js';
 
 export { isOutcomeUnknown, TrunklineError } from '@trunkline/proto/errors';
 export { keepPreviousData } from '@trunkline/subscriber/react';
@@ -52,6 +53,19 @@ export function useCall<S extends Service<'call'>>(
 ): hooks.UseCallResult<BodyOf<S>>;
 export function useCall(service: Service, params?: unknown, options: object = {}): hooks.UseCallResult {
   return hooks.useCall(codeOf(service, 'useCall', ['call']), params, withTimeout(service, options));
+}
+
+/**
+ * Returns the function that checks params and sends a `command`, and the state of its attempts. The default timeout
+ * follows from the command's `maxWait` and deadline.
+ */
+export function useCommand<S extends Service<'command'>>(
+  service: S,
+  options: Lenient<Omit<hooks.UseCommandOptions, 'decode'>> = {},
+): hooks.UseCommandResult<BodyOf<S>, ParamsOf<S>> {
+  const code = codeOf(service, 'useCommand', ['command']);
+  const check = (params: unknown) => parse(service, 'params', params);
+  return useCheckedCommand(code, withTimeout(service, options), { absent: {}, check });
 }
 
 /** Calls a handler once for each event of an `events` or `push` service, in order. */

@@ -1,13 +1,8 @@
-import { TrunklineError } from '@trunkline/proto/errors';
+import { TrunklineError, type ValidationIssue } from '@trunkline/proto/errors';
 import type { SchemaResult } from './schema.js';
 import type { Service } from './service.js';
 
-/** One reason why params or a body do not match their schema. */
-export interface ValidationIssue {
-  /** The field names and indexes that lead to the value. Empty for the whole value. */
-  readonly path: readonly PropertyKey[];
-  readonly message: string;
-}
+export type { ValidationIssue };
 
 /** Params (PARAMS_INVALID) or a body (BODY_INVALID) do not match their schema. Nothing was sent. */
 export class ValidationError extends TrunklineError {
@@ -15,7 +10,7 @@ export class ValidationError extends TrunklineError {
     code: 'PARAMS_INVALID' | 'BODY_INVALID',
     message: string,
     /** All issues that the schema has reported. */
-    readonly issues: readonly ValidationIssue[],
+    override readonly issues: readonly ValidationIssue[],
   ) {
     super(code, message);
   }

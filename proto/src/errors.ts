@@ -59,6 +59,13 @@ export type ErrorCode = keyof typeof errorCodes;
  */
 export const FAILED_CALL = Symbol.for('trunkline.failedCall');
 
+/** One reason why params or a body do not match their schema. */
+export interface ValidationIssue {
+  /** The field names and indexes that lead to the value. Empty for the whole value. */
+  readonly path: readonly PropertyKey[];
+  readonly message: string;
+}
+
 /**
  * The error type of all Trunkline packages. Branch on `code` and `retryable`, because `message` is meant for humans and
  * may change.
@@ -73,6 +80,8 @@ export class TrunklineError extends Error {
   readonly position: number | undefined = undefined;
   /** Exit code of the provider's command, if the provider ran one. */
   readonly exit: number | undefined = undefined;
+  /** The invalid fields, for a PARAMS_INVALID that names them. A command's caller receives those of its handler's error. */
+  declare readonly issues?: readonly ValidationIssue[];
 
   constructor(
     code: ErrorCode,
@@ -81,6 +90,7 @@ export class TrunklineError extends Error {
       retryable?: boolean | undefined;
       position?: number | undefined;
       exit?: number | undefined;
+      issues?: readonly ValidationIssue[] | undefined;
       cause?: unknown;
     } = {},
   ) {
@@ -89,6 +99,7 @@ export class TrunklineError extends Error {
     this.retryable = more.retryable ?? false;
     this.position = more.position;
     this.exit = more.exit;
+    if (more.issues !== undefined) this.issues = more.issues;
   }
 
   /**

@@ -1,6 +1,6 @@
 // The public entry point: the names in the manual, and the types that those need.
 
-export { type ErrorCode, isOutcomeUnknown, TrunklineError } from './errors.js';
+export { type ErrorCode, isOutcomeUnknown, TrunklineError, type ValidationIssue } from './errors.js';
 export type * from './globals.js';
 export type { Lenient } from './lenient.js';
 export type { Link, LinkEvents, Listener, Log, Transport } from './ports.js';

@@ -82,6 +82,7 @@ export {
   UpstreamRequest,
   Withdrawal,
 } from './wire/header-values.js';
+export { decodeIssues, encodeIssues, MAX_ISSUES } from './wire/issues.js';
 export { checkPrecision, exactNumber, JsonReader, markedJson, readJson, writeJson } from './wire/json.js';
 export { isPage } from './wire/json-losses.js';
 export { decodeJson, encodeBody, encodeMessage, MessageEncoder, messageKey } from './wire/message.js';

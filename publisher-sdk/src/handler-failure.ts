@@ -1,4 +1,11 @@
-import { type ErrorCode, FAILED_CALL, messageOf, TrunklineError } from '@trunkline/proto/internal';
+import {
+  decodeIssues,
+  type ErrorCode,
+  encodeIssues,
+  FAILED_CALL,
+  messageOf,
+  TrunklineError,
+} from '@trunkline/proto/internal';
 
 /** Longest error message that subscribers receive. A message beyond the dispatcher's size limit would end the session. */
 const MAX_MESSAGE = 8192;
@@ -61,7 +68,8 @@ function sendable(thrown: unknown): TrunklineError | undefined {
       return undefined;
     // A message may contain lone surrogates, which cannot be encoded as UTF-8.
     const text = QUOTING.includes(code) ? undefined : message.slice(0, MAX_MESSAGE).toWellFormed();
-    return new TrunklineError(code.toWellFormed() as ErrorCode, text, { retryable: retryable === true, exit });
+    const issues = decodeIssues(encodeIssues(thrown));
+    return new TrunklineError(code.toWellFormed() as ErrorCode, text, { retryable: retryable === true, exit, issues });
   } catch {
     return undefined;
   }

@@ -419,3 +419,17 @@ async def test_scripted_handler_passes_on_the_message_of_a_nested_not_provided()
         await until(script.refusals)
         assert script.refusals() == [(1, "NOT_PROVIDED", 0)]
         assert payloads.Refused.decode(script.received(Type.REFUSED)[0].body).message == "no provider for service 9"
+
+
+@in_loop
+async def test_scripted_refusal_of_a_param_names_its_field():
+    async def place(item: str):
+        return item
+
+    async with offline_client() as client:
+        script = Script(client)
+        client.provide(ORDERS)(place)
+        script.send(Type.REQUEST, payloads.Upstream(b'{"item":1}', execution="1"), Route(ORDERS, 1, 0, 1))
+        await until(script.refusals)
+        issues = payloads.Refused.decode(script.received(Type.REFUSED)[0].body).issues
+        assert issues == '[{"path": ["item"], "message": "must be of type str"}]'

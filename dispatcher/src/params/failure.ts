@@ -48,9 +48,12 @@ export function unionFailure(failures: readonly Failure[]): Failure {
 /** @param subject The name of the value in the message. */
 export function errorOf(subject: string, failure: Failure): TrunklineError {
   let path = '';
+  const steps: Step[] = [];
   for (let { inner } = failure; inner !== undefined; inner = inner.failure.inner) {
     const { step } = inner;
+    steps.push(step);
     path += typeof step === 'string' && /^[A-Za-z_]\w*$/.test(step) ? `.${step}` : `[${JSON.stringify(step)}]`;
   }
-  return new TrunklineError('PARAMS_INVALID', `${subject}${shortened(path)} ${failure.problem}`);
+  const issues = [{ path: steps, message: failure.problem }];
+  return new TrunklineError('PARAMS_INVALID', `${subject}${shortened(path)} ${failure.problem}`, { issues });
 }

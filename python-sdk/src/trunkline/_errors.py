@@ -2,6 +2,7 @@
 
 import functools
 import inspect
+import json
 import logging
 from collections.abc import Callable, Mapping
 from typing import Any, Self, TypeAlias
@@ -12,6 +13,7 @@ Listener: TypeAlias = Callable[..., object]
 
 MAX_U32 = 2**32 - 1
 MAX_SEQUENCE = 2**53 - 1
+MAX_ISSUES = 2048
 MAX_SECONDS = (2**31 - 1) // 1000
 
 
@@ -24,6 +26,8 @@ class TrunklineError(Exception):
 
     # True if a call of the SDK has failed with this error. If it escapes a handler, subscribers do not get it.
     _is_failed_call = False
+    # The invalid fields of a PARAMS_INVALID, as the protocol carries them (PROTOCOL.md §43.6).
+    _issues = ""
 
     def __init__(
         self,
@@ -80,6 +84,15 @@ def incomplete_answer(reason: str) -> TrunklineError:
         return TrunklineError._of_call("SLOW_CONSUMER", f"the answer is incomplete: {cause}", retryable=True)
     cause = "responses were lost, or the provider started over"
     return TrunklineError._of_call("SESSION_LOST", f"the answer is incomplete: {cause}", retryable=True)
+
+
+def invalid_param(message: str, path: tuple[object, ...], problem: str) -> TrunklineError:
+    """Returns a PARAMS_INVALID that names its field, so that a form can show the problem there."""
+    error = TrunklineError("PARAMS_INVALID", message)
+    steps = [step if isinstance(step, int) else str(step) for step in path]
+    issues = json.dumps([{"path": steps, "message": problem}])
+    error._issues = issues if len(issues) <= MAX_ISSUES else ""
+    return error
 
 
 def timed_out(message: str) -> TrunklineTimeoutError:

@@ -7,7 +7,7 @@ from typing import Annotated, Any, get_origin
 
 from . import _pydantic
 from ._annotations import bound_keywords, parameter_types, signature_of
-from ._errors import TrunklineError, check_callable, is_async, read_flag, warn_once
+from ._errors import TrunklineError, check_callable, invalid_param, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
 from ._models import (
@@ -114,7 +114,7 @@ class Handler:
 
     def _default_of(self, name: str) -> object:
         if self._fields[name].is_required():
-            raise TrunklineError("PARAMS_INVALID", f"missing a required argument: {name!r}")
+            raise invalid_param(f"missing a required argument: {name!r}", (name,), "is missing")
         return self._fields[name].get_default(call_default_factory=True)
 
     def _is_whole_model(self, name: str, params: dict[str, Any]) -> bool:
@@ -145,7 +145,8 @@ class Handler:
             return self._convert(name, value, (name,))
         if name in self._hints and not fits_outermost(value, self._hints[name]):
             expected = inspect.formatannotation(self._hints[name])
-            raise TrunklineError("PARAMS_INVALID", f"the param {name!r} must be of type {expected}")
+            problem = f"must be of type {expected}"
+            raise invalid_param(f"the param {name!r} {problem}", (name,), problem)
         if name in self._collections:
             warn_if_unconverted(value, self._hints[name], f"the param {name!r} of service {self.codes.start}")
         return value
@@ -154,7 +155,8 @@ class Handler:
         try:
             return from_json(value, self._hints[name])
         except MismatchError as error:
-            raise TrunklineError("PARAMS_INVALID", f"the params are invalid: {error.within(*path)}") from None
+            located = error.within(*path)
+            raise invalid_param(f"the params are invalid: {located}", located.path, located.problem) from None
 
 
 def _without_user(params: dict[str, Any]) -> dict[str, Any]:

@@ -157,6 +157,7 @@ class Refused(Payload):
     retryable: bool = False
     position: int = 0
     overdue: bool = False
+    issues: str = ""
 
 
 @dataclass
@@ -167,6 +168,7 @@ class End(Payload):
     retryable: bool = False
     hidden: bool = False
     overdue: bool = False
+    issues: str = ""
 
 
 @dataclass

@@ -74,7 +74,9 @@ def _reportable(error: TrunklineError) -> TrunklineError:
         message = _UNQUOTED.get(code, message)
         status = None if error.exit is None else check_integer("exit", error.exit, -(2**31), 2**31 - 1)
         if code not in ("", "COMPLETED"):
-            return TrunklineError(code, message, retryable=bool(error.retryable), exit=status)
+            copy = TrunklineError(code, message, retryable=bool(error.retryable), exit=status)
+            copy._issues = error._issues
+            return copy
     except Exception:
         pass
     return _handler_failed()
@@ -370,9 +372,11 @@ class Upstream:
         elif error.code == "NOT_PROVIDED" or (error.retryable and self.refusal_route.sequence == NOT_STARTED):
             self._provider.on_interrupted(self)
         elif self.is_accepted or error.exit is not None:
-            self._end(Type.END, payloads.End(error.code, error.message, error.exit, error.retryable))
+            end = payloads.End(error.code, error.message, error.exit, error.retryable, issues=error._issues)
+            self._end(Type.END, end)
         else:
-            self._end(Type.REFUSED, payloads.Refused(0, error.code, error.message, error.retryable))
+            refused = payloads.Refused(0, error.code, error.message, error.retryable, issues=error._issues)
+            self._end(Type.REFUSED, refused)
 
     def _end(self, kind: Type, payload: Payload) -> None:
         if kind == Type.END:

@@ -21,9 +21,12 @@ export {
 } from './hooks.js';
 export type { TrunklineProviderProps } from './provider.js';
 export type {
+  CommandResult,
   TableState,
   UseCallOptions,
   UseCallResult,
+  UseCommandOptions,
+  UseCommandResult,
   UseEventsOptions,
   UseEventsResult,
   UseTableOptions,
@@ -32,6 +35,7 @@ export type {
   UseValueResult,
   ValueState,
 } from './types.js';
+export { useCommand } from './use-command.js';
 
 /** Gives the hooks below it one shared connection, which opens after the component has mounted. */
 export function TrunklineProvider(

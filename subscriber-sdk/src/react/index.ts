@@ -20,9 +20,12 @@ export {
 } from './hooks.js';
 export type { TrunklineProviderProps } from './provider.js';
 export type {
+  CommandResult,
   TableState,
   UseCallOptions,
   UseCallResult,
+  UseCommandOptions,
+  UseCommandResult,
   UseEventsOptions,
   UseEventsResult,
   UseTableOptions,
@@ -31,6 +34,7 @@ export type {
   UseValueResult,
   ValueState,
 } from './types.js';
+export { useCommand } from './use-command.js';
 
 /** Gives the hooks below it one shared connection, which opens after the component has mounted. */
 export function TrunklineProvider(

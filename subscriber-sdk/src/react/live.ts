@@ -5,6 +5,7 @@ import { LiveClient } from '../live-client.js';
 import { type GivenProps, useProvider } from './provider.js';
 
 export { useLiveClient } from './hooks.js';
+export { useCheckedCommand } from './use-command.js';
 
 /** Renders a `TrunklineProvider` that creates a `LiveClient`. */
 export function useLiveProvider(props: GivenProps): ReactElement {

@@ -49,7 +49,9 @@ export class Login {
   private renders = { count: 0, lastAt: 0 };
   private isCheckDue = false;
   private pause: ReturnType<typeof setTimeout> | undefined = undefined;
-  private isMounted = false;
+  private phase: 'new' | 'mounted' | 'unmounted' = 'new';
+  /** The functions that release a client which a command keeps open. */
+  private readonly held = new Set<() => void>();
   /** Whether the token function's failure has been reported. Another report could cause a loop of renders. */
   private isFailing = false;
 
@@ -61,13 +63,31 @@ export class Login {
 
   /** Starts watching, and returns the function that stops it. */
   mount(): () => void {
-    this.isMounted = true;
+    this.phase = 'mounted';
     if (this.hasLostToken) this.wait(FIRST_PAUSE);
     return () => {
-      this.isMounted = false;
+      this.phase = 'unmounted';
+      for (const release of this.held) release();
       clearTimeout(this.pause);
       this.pause = undefined;
     };
+  }
+
+  private get isMounted(): boolean {
+    return this.phase === 'mounted';
+  }
+
+  get hasEnded(): boolean {
+    return this.phase === 'unmounted';
+  }
+
+  /** Returns a function that calls `release` once. The end of the login calls it too, so no client outlasts its user. */
+  hold(release: () => void): () => void {
+    const releaseOnce = () => {
+      if (this.held.delete(releaseOnce)) release();
+    };
+    this.held.add(releaseOnce);
+    return releaseOnce;
   }
 
   /** The token function for connections. It withholds another user's token, so that two users' rows never mix. */

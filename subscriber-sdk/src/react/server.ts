@@ -8,6 +8,7 @@ export {
   typedUseCall,
   useCall,
   useClient,
+  useCommand,
   useEvents,
   useTable,
   useValue,

@@ -1,4 +1,4 @@
-import type { Lenient, TrunklineError } from '@trunkline/proto';
+import type { Lenient, TrunklineError, ValidationIssue } from '@trunkline/proto';
 import type { Message } from '../message.js';
 import type { SubscribeOptions, TableOptions } from '../options.js';
 import type { GapEvent } from '../subscriptions/subscription.js';
@@ -95,6 +95,43 @@ export interface UseCallResult<Value = unknown> extends HookState, HookControls 
    */
   readonly refetch: () => void;
 }
+
+/** The options of `useCommand`. A change applies to the next attempt. */
+export interface UseCommandOptions<Value = unknown> {
+  /** Timeout for the answer, in milliseconds. It should exceed `maxWait` plus `deadline`. Default: 30,000. */
+  readonly timeoutMs?: number;
+  /** Converts the answer to its value. Default: `message.json()`, or undefined for an empty answer. */
+  readonly decode?: (message: Message) => Value;
+}
+
+interface CommandFields<Status, Value, Error> {
+  /** `unknown` means that the command may have run, and `failed` that it has not started or its handler has thrown. */
+  readonly status: Status;
+  /** The answer, if the status is `done`. */
+  readonly value: Value;
+  /** The error, if the status is `failed` or `unknown`. */
+  readonly error: Error;
+  /** Why the params were refused. It is empty unless the error's code is PARAMS_INVALID. */
+  readonly issues: readonly ValidationIssue[];
+}
+
+/** How an attempt of `useCommand` has ended. */
+export type CommandResult<Value = unknown> =
+  CommandFields<'done', Value, undefined> | CommandFields<'failed' | 'unknown', undefined, TrunklineError>;
+
+export type CommandState<Value> = CommandResult<Value> | CommandFields<'idle' | 'pending', undefined, undefined>;
+
+/** The result of `useCommand`. Its functions change their identity only with the user or the service. */
+export type UseCommandResult<Value = unknown, Params = unknown> = CommandState<Value> & {
+  /** Never rejects. Equal params join a pending attempt, or repeat the key of one whose outcome is unknown. */
+  readonly run: (
+    ...params: [Extract<undefined | Record<never, never>, Params>] extends [never]
+      ? [params: Params]
+      : [params?: Params]
+  ) => Promise<CommandResult<Value>>;
+  /** Forgets the result and the keys of unknown outcomes. Pending attempts continue. */
+  readonly reset: () => void;
+};
 
 /** Handles one event. If it returns a promise, the next event waits for it. */
 export type EventHandler<Value> = (event: Value, message: Message) => unknown;

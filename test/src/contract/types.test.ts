@@ -19,7 +19,7 @@ for (const [version, compiler, options] of [
     await tsc.exited;
     const errors = tsc.lines.filter((line) => /^\S/.test(line));
     const refused = errors.map((line) => (line.startsWith(FILE) ? Number(/\((\d+),/.exec(line)![1]) : line));
-    assert.equal(mistakes.length, 36);
+    assert.equal(mistakes.length, 40);
     assert.deepEqual([...new Set(refused)], mistakes, tsc.out);
     assert.match(tsc.out, /JSON cannot carry body\.rows\[\]\.at/);
     assert.match(tsc.out, /Type '"table"' is not assignable to type '"value"'/);

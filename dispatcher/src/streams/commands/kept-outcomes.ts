@@ -79,7 +79,8 @@ export class KeptOutcomes implements TimerOwner {
   add(service: Service, key: OutcomeKey, outcome: Outcome): void {
     const { id } = key;
     const { params, result, ending } = outcome;
-    const bytes = OVERHEAD + 2 * (id.length + params.length + ending.message.length) + (result?.length ?? 0);
+    const text = id.length + params.length + ending.message.length + (ending.encodedIssues?.length ?? 0);
+    const bytes = OVERHEAD + 2 * text + (result?.length ?? 0);
     this.discard(key);
     const page = this.openPageOf(service);
     const { owner } = page;

@@ -98,6 +98,11 @@ export const commandCanaries: readonly Canary[] = [
     patch(OwnClaims, 'ended', (_self, original, [claim]) => original(claim, undefined)),
   ),
   canary('a command passes one whose key is being claimed', ['order'], () => patch(StartOrder, 'addIfBehind', ignore)),
+  canary('a dispatcher ignores the mark of a repeat', ['repeats', 'retryable'], () =>
+    patch(Commands, 'arrived', (_self, original, [peer, code, fields]) =>
+      original(peer, code, { ...(fields as object), repeat: false }),
+    ),
+  ),
   canary('a resend that never arrived is unknown', ['known'], () => patch(Receipt, 'accountsFor', () => false)),
   canary('a client ignores an error', ['settled'], () => patch(PendingCommand, 'refused', ignore)),
   canary('outcomes never expire', ['leaks'], () => patch(KeptOutcomes, 'onTimer', ignore)),

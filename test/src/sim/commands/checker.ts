@@ -9,6 +9,7 @@ const RULES = {
   retryable: 'M-214',
   answers: 'M-215',
   keys: 'M-215',
+  repeats: '§43.5',
   order: 'M-219',
   known: 'M-217',
   settled: 'M-218',
@@ -29,6 +30,8 @@ export interface Order {
 export interface Attempt {
   readonly id: number;
   readonly order: Order;
+  /** Whether it is marked as the repeat of an unknown outcome. */
+  readonly isRepeat: boolean;
   /** The request and its resends. `position` counts the arrivals of all attempts. */
   readonly arrivals: { readonly dispatcher: SimProcess; readonly position: number; readonly at: number }[];
   dispatch?: { readonly dispatcher: SimProcess; readonly at: number };
@@ -36,6 +39,7 @@ export interface Attempt {
   produced?: string;
   /** The outcome that its caller has received. */
   result?: string;
+  answeredAt?: number;
   /** Whether that result says that it has not started. */
   isDeclined?: boolean;
 }
@@ -63,6 +67,7 @@ export class Checker implements Tap {
     private readonly world: SimulatedRuntime,
     private readonly permitsUnknown: boolean,
     private readonly isCluster: boolean,
+    private readonly isIdempotent: boolean,
   ) {}
 
   count(rule: string): void {
@@ -86,11 +91,12 @@ export class Checker implements Tap {
     this.movesUntil = Math.max(this.movesUntil, this.world.now + ms);
   }
 
-  attempt(order: Order): Attempt {
-    const attempt = { id: this.attempts.length, order, arrivals: [] };
+  attempt(order: Order, isRepeat: boolean): Attempt {
+    const attempt = { id: this.attempts.length, order, isRepeat, arrivals: [] };
     this.attempts.push(attempt);
     order.attempts.push(attempt);
     this.count('attempts');
+    if (isRepeat) this.count('marked repeats');
     this.world.trace(`attempt ${attempt.id} of ${order.name}`);
     return attempt;
   }
@@ -129,6 +135,7 @@ export class Checker implements Tap {
     if (attempt.isDeclined) this.fail('retryable', `attempt ${id} has started after ${attempt.result}`);
     if (call.params !== order.name || !call.execution || call.execution !== (order.key ?? call.execution))
       this.fail('answers', `attempt ${id} has started with the params ${call.params} and the key ${call.execution}`);
+    if (attempt.isRepeat && !this.isIdempotent) this.fail('repeats', `the marked repeat ${id} has started`);
     this.checkKey(attempt);
     this.checkOrder(attempt, provider);
     order.runs.push(attempt);
@@ -140,8 +147,20 @@ export class Checker implements Tap {
       const isEvicted = (this.evictedAt.get(dispatcher) ?? 0) >= Math.min(at, earlier.dispatch!.at);
       const isLost = !this.isCluster && (earlier.dispatch!.dispatcher !== dispatcher || isEvicted);
       if (isLost || order.caller.hasChangedUser) this.count('retries that ran again after the loss of their key');
+      else if (this.mayBeUnknown(earlier, dispatcher, at)) this.count('reruns of an idempotent command');
       else this.fail('keys', `attempts ${earlier.id} and ${id} have both started, although their key was kept`);
     }
+  }
+
+  /** Whether an idempotent run may follow an earlier one. It must not if its dispatcher has already given that one's answer. */
+  private mayBeUnknown(
+    { produced, result, dispatch, answeredAt = 0 }: Attempt,
+    dispatcher: SimProcess,
+    at: number,
+  ): boolean {
+    if (!this.isIdempotent || (!this.permitsUnknown && !this.isCluster)) return false;
+    const isKept = dispatch!.dispatcher === dispatcher && (this.evictedAt.get(dispatcher) ?? 0) < dispatch!.at;
+    return !(isKept && result !== undefined && result === produced && answeredAt < at);
   }
 
   /** A resend may keep the place of its command, or take a new one. */
@@ -180,7 +199,9 @@ export class Checker implements Tap {
     attempt.isDeclined = retryable || REFUSALS.includes(code);
     if (attempt.isDeclined && order.runs.includes(attempt))
       this.fail('retryable', `attempt ${id} has started, but failed with ${attempt.result}`);
-    if (retryable || this.permitsUnknown) return;
+    if (attempt.isRepeat && attempt.isDeclined)
+      this.fail('retryable', `the marked repeat ${id} has failed with ${attempt.result}`);
+    if (retryable || this.permitsUnknown || attempt.isRepeat) return;
     if (isOutcomeUnknown(error) && this.repeatsAcrossStop(attempt)) this.count('repeated keys whose node has stopped');
     else this.fail('known', `attempt ${id} has failed with ${attempt.result}`);
   }
@@ -198,5 +219,6 @@ export class Checker implements Tap {
   private settle(attempt: Attempt, result: string): void {
     this.world.trace(`attempt ${attempt.id} ends with ${result}`);
     attempt.result = result;
+    attempt.answeredAt = this.world.now;
   }
 }

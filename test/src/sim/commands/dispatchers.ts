@@ -47,7 +47,14 @@ export class Host {
     const { scenario, settings } = this.sim;
     const statics = Array.from({ length: scenario.providers }, (_, index) => providerAddress(index));
     const providers = scenario.hasStaticProviders ? statics : 'dynamic';
-    const service = { code: CODE, serves: 'commands', deadline: `${DEADLINE}ms`, providers, ...settings.options };
+    const service = {
+      code: CODE,
+      serves: 'commands',
+      idempotent: this.sim.repeats === 'idempotent',
+      deadline: `${DEADLINE}ms`,
+      providers,
+      ...settings.options,
+    };
     // With these intervals, a call would be sent again and probed within its deadline.
     const services = settings.hasService ? [{ ...service, resendAfter: '300ms', probeAfter: '1s' }] : [];
     const roles = { provider: { provide: 'all' }, caller: { subscribe: settings.isPermitted ? 'all' : [CODE + 1] } };

@@ -147,7 +147,8 @@ export class Caller {
   send(order: Order): Attempt {
     const { world, checker, isRough } = this.sim;
     const { dice } = world;
-    const attempt = checker.attempt(order);
+    const isUnknown = order.attempts.some(({ result }) => result?.startsWith('OUTCOME_UNKNOWN'));
+    const attempt = checker.attempt(order, isUnknown && this.sim.repeats !== 'plain');
     const abort = isRough && dice.chance(0.05) ? new AbortController() : undefined;
     if (abort) world.later(dice.pick([0, 10, 300]), () => abort.abort(), this.process);
     this.pending.add(attempt);
@@ -156,6 +157,7 @@ export class Caller {
     void command(client, CODE, {
       params: order.name,
       execution: order.key,
+      repeat: attempt.isRepeat,
       trace: { traceparent: traceparentOf(attempt) },
       timeoutMs: isRough && dice.chance(0.15) ? dice.pick([10, 200, 1500]) : LONG_TIMEOUT,
       signal: abort?.signal,

@@ -10,6 +10,8 @@ const CASES = [
   'cluster: graceful',
   'static providers',
   'resends',
+  'marked repeats',
+  'reruns of an idempotent command',
   'outcomes of the own run',
   'outcomes of a repeated key',
   'outcomes from another node',

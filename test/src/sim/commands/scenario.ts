@@ -49,6 +49,9 @@ export function drawScenario(dice: Dice) {
   } as const;
 }
 
+/** Follows from the seed, so that the other choices of a seed do not depend on it. */
+export const repeatsOf = (seed: number) => (['plain', 'plain', 'marked', 'idempotent'] as const)[seed % 4]!;
+
 export type Scenario = ReturnType<typeof drawScenario>;
 
 /** Returns the options of the service that a reload may change. A limit can refuse a resend, whose outcome is then unknown. */

@@ -6,7 +6,7 @@ import type { Outcome } from '../simulation.js';
 import { type Check, Checker } from './checker.js';
 import { Host } from './dispatchers.js';
 import { Caller, ProviderProcess } from './participants.js';
-import { DEADLINE, drawOptions, drawScenario, PATIENCE, type Scenario } from './scenario.js';
+import { DEADLINE, drawOptions, drawScenario, PATIENCE, repeatsOf, type Scenario } from './scenario.js';
 import { cause, LONGEST_FAULT } from './troubles.js';
 
 const TROUBLE_TIME = 8000;
@@ -22,6 +22,8 @@ interface Settings {
 /** Runs one seed: commands amid trouble, a recovery, commands that must succeed, and a search for leaks. */
 export class CommandSimulation {
   readonly scenario: Scenario;
+  /** Whether callers mark the repeat of an unknown outcome, and whether the service is idempotent as well. */
+  readonly repeats: ReturnType<typeof repeatsOf>;
   readonly checker: Checker;
   readonly network: Network;
   readonly leases: LeaseLog | undefined;
@@ -37,9 +39,10 @@ export class CommandSimulation {
     const { dice } = world;
     const scenario = drawScenario(dice);
     this.scenario = scenario;
+    this.repeats = repeatsOf(world.seed);
     this.settings = { options: drawOptions(dice, scenario), hasService: true, isPermitted: true };
-    world.trace(JSON.stringify({ ...scenario, ...this.settings.options }));
-    this.checker = new Checker(world, scenario.profile === 'any', scenario.nodes > 1);
+    world.trace(JSON.stringify({ ...scenario, repeats: this.repeats, ...this.settings.options }));
+    this.checker = new Checker(world, scenario.profile === 'any', scenario.nodes > 1, this.repeats === 'idempotent');
     const times = { delay: dice.pick([1, 5, 20]), jitter: dice.pick([1, 15]), redial: dice.pick([20, 200]) };
     this.network = new Network(world, times, this.checker);
     this.leases = scenario.nodes > 1 ? new LeaseLog(world, dice.pick([2, 20])) : undefined;
