@@ -1,6 +1,7 @@
 // Checks a request against its definition before the handler runs.
+
 import { TrunklineError, writeJson } from '@trunkline/proto/internal';
-import { declarationOf } from '@trunkline/publisher/internal';
+import { declarationOf, reportParsed } from '@trunkline/publisher/internal';
 import { hidden, throwHidden } from './bodies.js';
 import { type Json, jsonSchemaOf } from './json-schema.js';
 import type { Service } from './service.js';
@@ -100,6 +101,10 @@ function withoutUser({ name }: Service, given: unknown): [params: unknown, user:
   return [params, user];
 }
 
+/** Returns parsed params in the form of a stream's. */
+export const withUser = (params: unknown, user: string | undefined): unknown =>
+  user === undefined ? params : { ...(params as object), user };
+
 /** Returns a handler for the plain SDK, which calls `run` with the parsed params of each valid request. */
 export function checkedHandler<Inner extends Plain>(
   service: Service,
@@ -109,6 +114,7 @@ export function checkedHandler<Inner extends Plain>(
   const checkDeclaration = declarationCheck(service, report);
   const guarded: typeof run = (inner, params, user) => {
     try {
+      if (service.kind === 'call') reportParsed(inner, withUser(params, user));
       const result = run(inner, params, user);
       return isPromise(result) ? result.then(undefined, throwHidden) : result;
     } catch (error) {

@@ -78,6 +78,11 @@ export function streamHandler(service: Service, report: Report, handler: (stream
   const checked = checkedHandler<Subscription>(service, report, (subscription, params, user) =>
     then(handler(new Stream(service, subscription, params, user)), (result) => resultOf(service, subscription, result)),
   );
+  return retried(checked);
+}
+
+/** Makes the dispatcher call a handler again after an exception, unless it is a refusal. */
+export function retried(checked: (subscription: Subscription) => unknown): Handler {
   return (subscription) => {
     try {
       const result = checked(subscription);

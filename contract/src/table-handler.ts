@@ -5,7 +5,7 @@ import { checkedHandler, ParsedRequest, type Report } from './requests.js';
 import type { Service } from './service.js';
 import { isPromise, ValidationError } from './validation.js';
 
-type KeyOf = (row: unknown) => RowKey | (RowOptions & { readonly key: RowKey });
+export type KeyOf = (row: unknown) => RowKey | (RowOptions & { readonly key: RowKey });
 
 /** An item of `replace`. It is parsed when the SDK asks for its key, so a large table is parsed in the SDK's time slices. */
 class Item {
@@ -47,7 +47,7 @@ function parseRow(service: Service, key: ReturnType<KeyOf>, row: unknown): unkno
   }
 }
 
-class Table extends ParsedRequest<ProvidedTable> {
+export class Table extends ParsedRequest<ProvidedTable> {
   readonly #service: Service;
   readonly #table: ProvidedTable;
   readonly delete: ProvidedTable['delete'];

@@ -1,5 +1,6 @@
 import { isThenable, keepUnproxied, TrunklineError } from '@trunkline/proto/internal';
 import { declarationOf } from './declared.js';
+import type { ProviderSubscription } from './provider-subscription.js';
 import { isResponse, response, type StreamResponse } from './response.js';
 import { valuesOf } from './returned-values.js';
 import type { Handler, Subscription } from './subscription.js';
@@ -62,6 +63,10 @@ class Call implements ProvidedCall {
 
   get signal(): AbortSignal {
     return this.#subscription.signal;
+  }
+
+  reportParsed(parsed: unknown): void {
+    (this.#subscription as Partial<ProviderSubscription>).reportParsed?.(parsed);
   }
 }
 

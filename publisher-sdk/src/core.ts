@@ -17,6 +17,7 @@ export { PublishManyError, type PublishMessage } from './publish-many.js';
 export type { PublishOptions } from './publish-options.js';
 export { MAX_UNCONFIRMED } from './publishing.js';
 export { type PushOptions, type PushResult, push } from './push.js';
+export type { KeyOfRow, ProvidedQuery, QueryHandler, QueryOptions } from './queries/query-types.js';
 export type { Codes } from './registrations.js';
 export { response, type StreamResponse } from './response.js';
 export type { StopOptions } from './stopping.js';

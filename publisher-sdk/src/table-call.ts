@@ -28,8 +28,8 @@ export function tableHandler(handler: TableHandler): Handler {
   return (subscription) => TableCall.run(subscription as ProviderSubscription, handler);
 }
 
-/** One call of a table's handler. */
-class TableCall implements ProvidedTable {
+/** @internal One call of a table's handler. */
+export class TableCall implements ProvidedTable {
   static {
     keepUnproxied(TableCall, 'TableCall');
   }
@@ -65,6 +65,14 @@ class TableCall implements ProvidedTable {
     return isThenable(result)
       ? Promise.resolve(result).then(cleanupOf, (error) => table.#fail(error))
       : cleanupOf(result);
+  }
+
+  get subscription(): ProviderSubscription {
+    return this.#subscription;
+  }
+
+  sent(): Promise<void> {
+    return this.#sender.sent();
   }
 
   get code(): number {

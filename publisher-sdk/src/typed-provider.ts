@@ -4,6 +4,7 @@ import type { LenientSubscription, LenientTable, LenientTypedSubscription } from
 import type { Provided, Provider } from './provider.js';
 import type { PublishMessage } from './publish-many.js';
 import type { PublishOptions } from './publish-options.js';
+import type { KeyOfRow, QueryHandler, QueryOptions } from './queries/query-types.js';
 import type { Codes } from './registrations.js';
 import type { StreamResponse } from './response.js';
 import type { RespondOptions, Subscription } from './subscription.js';
@@ -76,6 +77,25 @@ export interface TypedProvider<Services extends ServiceTypes<Services>> extends 
     code: Code,
     handler: (table: LenientTable<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>) => unknown,
   ): Provided;
+  provideQuery<Code extends CodeOf<Services>, Row extends BodyOf<Services[Code]>>(
+    code: Code,
+    query: QueryHandler<ParamsOf<Services[Code]>, Iterable<Row>>,
+    keyOf: KeyOfRow<Row>,
+    options?: Lenient<QueryOptions>,
+  ): Provided;
+  provideQuery<Code extends CodeOf<Services>>(
+    code: Code,
+    query: Resolved<Code, QueryHandler<ParamsOf<Services[Code]>, BodyOf<Services[Code]>>>,
+    options?: Lenient<QueryOptions>,
+  ): Provided;
+  provideQuery<Row>(
+    codes: Exclude<Codes, number>,
+    query: QueryHandler<unknown, Iterable<Row>>,
+    keyOf: KeyOfRow<Row>,
+    options?: Lenient<QueryOptions>,
+  ): Provided;
+  provideQuery(codes: Exclude<Codes, number>, query: QueryHandler, options?: Lenient<QueryOptions>): Provided;
+  invalidate<Code extends CodeOf<Services>>(code: Code, params?: Partial<ParamsOf<Services[Code]>>): Promise<boolean>;
   publish(
     code: CodeOf<Services>,
     body: Encoded,

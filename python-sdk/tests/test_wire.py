@@ -17,7 +17,7 @@ from trunkline._protobuf import Payload
 from trunkline._wire import BatchError, Frame, Route, Type, encode_message, split_batch
 
 # The payloads of relays, cluster nodes and built-in sources.
-UNUSED_PAYLOADS = {"Routes", "Route", "ServiceFacts", "Share", "Demand", "SavedRecord", "Invalidation"} | {
+UNUSED_PAYLOADS = {"Routes", "Route", "ServiceFacts", "Share", "Demand", "SavedRecord", "Invalidation", "QueryRun"} | {
     f"Source{name}" for name in ("Report", "Figures", "Claim", "Grants", "Grant", "Handover")
 }
 

@@ -326,11 +326,11 @@ export const status: Command = {
 
 export const invalidate: Command = {
   name: 'invalidate',
-  summary: 'remove the cached answers of a service, and make its source poll now',
+  summary: 'rerun the queries of a service, remove its cached answers, and make its source poll',
   operands: 'CODE',
   count: { min: 1, max: 1 },
   options: {
-    params: { value: 'JSON', help: 'remove only the answer to these params (default: all answers)' },
+    params: { value: 'JSON', help: 'some or all params of the affected requests (default: all requests)' },
     ...adminOptions,
     json: { help: 'print the result as JSON' },
   },
@@ -343,7 +343,7 @@ export const invalidate: Command = {
         const isUnconfirmed = error.cause instanceof TrunklineError && error.cause.code === 'DISCONNECTED';
         throw isUnconfirmed ? new Failure(Exit.FAILED, error.message, { cause: error.cause }) : error;
       });
-      const { invalidated, runners } = result as { invalidated: number; runners?: number };
+      const { invalidated, queries, runners } = result as { invalidated: number; queries?: number; runners?: number };
       const source =
         runners === undefined
           ? ''
@@ -351,6 +351,7 @@ export const invalidate: Command = {
             ? ', and notified the source'
             : ', but reached no runner of the source';
       if (input.flag('json')) stdout.json(toJson(result));
+      else if (queries !== undefined) stdout.line(`invalidated ${counted(queries, 'query stream')}`);
       else stdout.line(`removed ${counted(invalidated, 'cached answer')}${source}`);
       return runners === 0 ? Exit.FAILED : Exit.OK;
     }),

@@ -63,7 +63,7 @@ export function answerAdmin(admin: Admin, peer: Peer, batch: Uint8Array, at: num
   }
 }
 
-function callerOf(peer: Peer): Caller {
+export function callerOf(peer: Peer): Caller {
   const { id, name, principal, session } = peer;
   return { via: 'session', name, barred: barOf(peer), principal, session: id, address: session.link.label };
 }

@@ -1,6 +1,7 @@
 import { TrunklineError, writeJson } from '@trunkline/proto/internal';
 import type { Right } from '../access/role.js';
 import { actions } from './actions/index.js';
+import type { InvalidationFacts } from './actions/invalidate.js';
 import { auditTarget } from './audit-target.js';
 import { auditSubjectOf, authorize, type Caller, callerAtQueue, checkUnfiltered, may, operatorOf } from './caller.js';
 import type { ClusterAdmin } from './cluster/cluster-admin.js';
@@ -71,12 +72,14 @@ export class Admin {
    * Handles `{"show": VIEW, …}` or `{"do": ACTION, …}` and returns the result as JSON.
    * @throws TrunklineError PARAMS_INVALID, FILTER_INVALID, UNAUTHENTICATED, FORBIDDEN, or the action's own error.
    */
-  async ask(caller: Caller, params: unknown): Promise<string> {
+  async ask(caller: Caller, params: unknown, facts?: InvalidationFacts): Promise<string> {
     const { dispatcher } = this;
     const given = fieldsOf(params);
     const action = find(actions, given.do);
     if (action !== undefined) {
-      return this.audited(caller, action, given, async () => {
+      // Providers invalidate with every write, so their successes would displace everything else in the audit log.
+      const audited = facts === undefined ? action : { ...action, auditsOnlyFailures: true as const };
+      return this.audited(caller, audited, given, async () => {
         const isOpen = caller.principal !== undefined && action.isOpenTo?.(caller.principal.role, given);
         const acting = action.right === 'queues' && action.at === 'queue' ? callerAtQueue(caller, given.code) : caller;
         authorize(acting, isOpen ? undefined : action.right);
@@ -85,7 +88,7 @@ export class Admin {
         const actor = operatorOf(acting, action.right);
         if (action.ignoresFilter === true) checkUnfiltered(actor.role, action.right);
         action.check?.(given);
-        const [fields, node] = [readInputs(action.inputs, given), this.nodeOf(given)];
+        const [fields, node] = [{ ...readInputs(action.inputs, given), ...facts }, this.nodeOf(given)];
         return (
           this.cluster?.run(action, { name: given.do as string, fields, node, actor }) ??
           writeJson(await action.run(dispatcher, fields, actor))!

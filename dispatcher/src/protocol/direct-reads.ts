@@ -58,6 +58,7 @@ export class DirectReads {
   value(reader: Reader, read: Read, linger: number): Found | undefined {
     const stream = this.registry.find(read.code, read.params);
     if (stream?.service !== read.service || stream.status === 'pending' || stream.answerLog !== undefined) return;
+    if (stream.freshness?.isOutdated || stream.freshness?.isUncertain) return;
     if (isReadAsCall(stream) || !this.isAllowed(reader, read)) return;
     const { history, completeness } = stream;
     const filter = this.filterOf(reader, read);

@@ -20,6 +20,8 @@ export class ServiceTotals {
   readonly commands = { completed: 0, failed: 0, not_started: 0, unknown: 0 };
   /** Number of outcomes that were evicted before their time. */
   evictedOutcomes = 0;
+  /** The completed runs of queries, how many of them were safety reruns, and their total duration in ms. */
+  readonly queryRuns = { count: 0, safety: 0, ms: 0 };
   readonly outcomes = new Outcomes();
   readonly errorShare = new ErrorShare();
   /** Memory that the streams' retained responses take, in bytes. */

@@ -57,6 +57,7 @@ export const FEATURES = [
   'overdue',
   'late',
   'identity',
+  'queries',
   'authorize',
 ] as const;
 export type Feature = (typeof FEATURES)[number];

@@ -83,6 +83,12 @@ export const Type = {
   PUSH: 64,
   PUSHED: 65,
   SKIP: 66,
+  PARSED: 67,
+  OUTDATED: 68,
+  FLUSH: 69,
+  FLUSHED: 70,
+  INVALIDATE: 71,
+  INVALIDATED: 72,
   PAUSE: 75,
 } as const;
 /**
@@ -117,6 +123,8 @@ export const Flag = {
   ID: 128,
   /** The sender of a RESPONSE has copied its metadata from the fields of a line of text, which is the body. */
   DERIVED: 128,
+  /** The answer to a REQUEST is cached, so the dispatcher needs its parsed params. */
+  CACHED: 32,
 } as const;
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));

@@ -224,6 +224,8 @@ function recordsOf(given: readonly Partial<SavedRecord>[] = [], limit = MAX_SOUR
 export interface Invalidation extends generated.Invalidation {}
 /** @internal */
 export const invalidation: Codec<Invalidation> = generated.invalidation;
+/** @internal */
+export const queryRun = generated.queryRun;
 
 /** @internal */
 export interface Demand extends generated.Demand {}

@@ -36,7 +36,8 @@ export function cancelFrame(task: () => void): void {
   due.delete(task);
 }
 
-function runDue(): void {
+/** Runs the tasks that wait for a frame now. */
+export function runDue(): void {
   clearTimeout(deadline);
   deadline = undefined;
   for (const task of [...due]) if (due.delete(task)) task();

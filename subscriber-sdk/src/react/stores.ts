@@ -1,8 +1,8 @@
 import { TrunklineError } from '@trunkline/proto';
-import { type LiveClient, logOf } from '../live-client.js';
+import { type LiveClient, logOf, renderBeforeCommands } from '../live-client.js';
 import type { Table } from '../table.js';
 import type { ClientSource } from './client-source.js';
-import { cancelFrame, inNextFrame } from './frames.js';
+import { cancelFrame, inNextFrame, runDue } from './frames.js';
 import { Store } from './store.js';
 import type { HookState } from './types.js';
 
@@ -52,6 +52,7 @@ export function tableStore<Value, Data>(
       if (client instanceof TrunklineError) throw client;
       // Report why the client has closed, such as a rejected token.
       if (client.state === 'closed' && client.connection.closedBy !== undefined) throw client.connection.closedBy;
+      renderBeforeCommands(client, runDue);
       table = open(client);
     } catch (thrown) {
       const error = thrown as TrunklineError;

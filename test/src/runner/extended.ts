@@ -2,7 +2,7 @@
 // `npm test -- --changed` and CI select from both.
 
 /** `npm test` runs these folders, apart from `SLOW_FILES`. */
-const WHOLE_FOLDERS = ['contract', 'dispatcher', 'proto', 'publisher', 'queues', 'subscriber'];
+const WHOLE_FOLDERS = ['contract', 'dispatcher', 'proto', 'publisher', 'queries', 'queues', 'subscriber'];
 
 export const SLOW_FILES = [
   'contract/types',

@@ -95,11 +95,14 @@ export class ClusterAdmin {
   /** Runs an action on every node. Returns the sums of their counts, and the nodes that did not confirm the action. */
   private async runOnAll(query: NodeQuery): Promise<string> {
     const { cluster } = this;
-    if (query.name === 'invalidate')
+    if (query.name === 'invalidate') {
+      const id = query.fields.id || Math.floor(this.dispatcher.core.context.random.next() * Number.MAX_SAFE_INTEGER);
+      const named = { ...query, fields: { ...query.fields, id } };
       return summed(
-        await invalidateNodes(this.dispatcher, query.fields!.code as number, (node) => this.ask(node, query)),
+        await invalidateNodes(this.dispatcher, query.fields.code as number, (node) => this.ask(node, named)),
         [],
       );
+    }
     // A lost node may only be partitioned, and then returns with its state.
     const missing = new Set(cluster.nodes().flatMap(({ node, state }) => (state === 'lost' ? [node] : [])));
     const answers = await askNodes(this.dispatcher, memberNames(cluster), missing, (node) =>

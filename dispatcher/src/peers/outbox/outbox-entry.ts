@@ -117,10 +117,10 @@ export class OutboxEntry {
     return this.count === 0 && this.buffer[this.start + OFFSET.type] === Type.ACCEPTED;
   }
 
-  /** Whether the entry is an ACCEPTED or a LOAD message, which both speak for the responses before them. */
+  /** Whether the entry is an ACCEPTED, LOAD or FLUSHED message, which all speak for the responses before them. */
   get isBarrier(): boolean {
     const type = this.buffer[this.start + OFFSET.type];
-    return this.count === 0 && (type === Type.ACCEPTED || type === Type.LOAD);
+    return this.count === 0 && (type === Type.ACCEPTED || type === Type.LOAD || type === Type.FLUSHED);
   }
 }
 

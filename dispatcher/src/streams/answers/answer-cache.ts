@@ -1,5 +1,7 @@
 import { Timer, type TimerOwner } from '@trunkline/proto/internal';
 import type { Core } from '../../core/core.js';
+import { ParamsIndex } from '../../core/params-index.js';
+import { type ParamValues, valuesOfKeys } from '../../core/params-pattern.js';
 import { TextMap } from '../../core/text-map.js';
 import { type Ending, isSuccess } from '../../providers/upstream.js';
 import { AnswerReplay } from '../delivery/stream-snapshot.js';
@@ -15,6 +17,7 @@ const MAX_EXPIRED_PER_TURN = 10_000;
 interface Answer {
   readonly code: number;
   readonly params: string;
+  readonly parsedParams: string;
   readonly log: AnswerLog;
   readonly numbering: Numbering;
   readonly ending: Ending;
@@ -33,6 +36,8 @@ export class AnswerCache implements TimerOwner {
   private readonly byKey = new TextMap<Answer>();
   /** All answers have the same lifetime, so the oldest expires first. */
   private readonly byAge = new Set<Answer>();
+  /** A code gets its index with its first invalidation that has params, and loses it with its last answer. */
+  private readonly indexes = new Map<number, ParamsIndex<Answer>>();
   private readonly timer = new Timer(this);
 
   constructor(
@@ -50,13 +55,16 @@ export class AnswerCache implements TimerOwner {
     if (log?.destination !== this || !log.isWhole || log.count === 0 || !isSuccess(ending)) return;
     // A stale answer would be served as live, and a detached one is older than any other.
     if (stream.status === 'stale' || (stream.isDetached && this.unexpired(stream) !== undefined)) return;
-    this.invalidate(code, params);
+    const previous = this.byKey.get(keyOf(stream));
+    if (previous !== undefined) this.remove(previous);
     const numbering = numberingOf(stream, log);
-    const answer = { code, params, log, numbering, ending, expiresAt: this.core.now() + this.lifetime };
+    const { parsedParams } = stream.state;
+    const answer = { code, params, parsedParams, log, numbering, ending, expiresAt: this.core.now() + this.lifetime };
     log.retain();
     log.onEvicted = () => this.remove(answer);
     this.byKey.set(keyOf(answer), answer);
     this.byAge.add(answer);
+    this.indexes.get(code)?.set(answer, valuesOfKeys(params, parsedParams));
     if (!this.timer.active) this.core.context.timers.start(this.timer, this.lifetime);
   }
 
@@ -102,15 +110,24 @@ export class AnswerCache implements TimerOwner {
     return true;
   }
 
-  /**
-   * Removes the answer to one request, or without `params`, all answers of a service code. Returns their number.
-   * @param params With one character per byte.
-   */
-  invalidate(code: number, params?: string): number {
-    const candidates = params === undefined ? [...this.byAge] : [this.byKey.get(keyOf({ code, params }))];
-    const answers = candidates.filter((answer): answer is Answer => answer?.code === code);
+  /** Removes the answers of a service code that a pattern selects, or all of them. Returns their number. */
+  invalidate(code: number, pattern?: ParamValues): number {
+    const answers = pattern?.size ? this.indexOf(code).select(pattern) : this.answersOf(code);
     for (const answer of answers) this.remove(answer);
     return answers.length;
+  }
+
+  private answersOf(code: number): Answer[] {
+    return [...this.byAge].filter((answer) => answer.code === code);
+  }
+
+  private indexOf(code: number): ParamsIndex<Answer> {
+    const known = this.indexes.get(code);
+    if (known !== undefined) return known;
+    const index = new ParamsIndex<Answer>();
+    for (const answer of this.answersOf(code)) index.set(answer, valuesOfKeys(answer.params, answer.parsedParams));
+    if (index.size > 0) this.indexes.set(code, index);
+    return index;
   }
 
   /** Counts the answers of all codes that fail a test. */
@@ -128,6 +145,9 @@ export class AnswerCache implements TimerOwner {
   private remove(answer: Answer): void {
     this.byKey.delete(keyOf(answer));
     this.byAge.delete(answer);
+    const index = this.indexes.get(answer.code);
+    index?.delete(answer);
+    if (index?.size === 0) this.indexes.delete(answer.code);
     answer.log.onEvicted = undefined;
     answer.log.release();
   }

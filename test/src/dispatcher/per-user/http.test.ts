@@ -79,7 +79,8 @@ test('an invalidation with params names the user whose answer it removes', async
   const invalidate = (params: object) =>
     shop.fetch('backend', '/api/do', JSON.stringify({ do: 'invalidate', code: 1, params }));
   assert.deepEqual(await answers(), ['1', '2']);
-  assert.equal(await invalidate({ page: 1 }), '400 PARAMS_INVALID');
+  assert.equal(await invalidate({ user: 7 }), '400 PARAMS_INVALID');
   assert.equal(JSON.parse(await invalidate({ user: 'bob' })).invalidated, 1);
   assert.deepEqual(await answers(), ['1', '3']);
+  assert.equal(JSON.parse(await invalidate({ page: 1 })).invalidated, 2);
 });

@@ -1,0 +1,52 @@
+// The params of an invalidation. They select every request except those that have another value for one of them.
+import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto/internal';
+import { isObject } from '../options/json.js';
+import { isContainer } from '../params/rule.js';
+import { hashOf } from './hash.js';
+
+/** Further values count as absent, so they exclude no request. */
+const MAX_VALUES = 32;
+
+/**
+ * Hashes of the values in params, by path. A request has two for a value that its provider's parser changes. A
+ * collision only selects a request too many.
+ */
+export type ParamValues = ReadonlyMap<string, readonly number[]>;
+
+/** Scalars are compared as text, so that `"7"` does not miss `7` in a service without a schema. */
+function collect(value: unknown, path: string, values: Map<string, number[]>): void {
+  if (value === undefined || (values.size === MAX_VALUES && !values.has(path))) return;
+  if (isObject(value)) {
+    for (const [name, inner] of Object.entries(value)) collect(inner, `${path}.${hashOf(name)}`, values);
+    return;
+  }
+  // A schema can add defaults to the objects in a list, so such a list says nothing.
+  if (Array.isArray(value) && value.some(isContainer)) return;
+  const hash = hashOf(String(value));
+  const hashes = values.getOrInsert(path, []);
+  if (!hashes.includes(hash)) hashes.push(hash);
+}
+
+/** Returns the values of one request in all its forms, or of a pattern. */
+export function valuesOf(...forms: readonly unknown[]): ParamValues {
+  const values = new Map<string, number[]>();
+  for (const form of forms) collect(form, '', values);
+  return values;
+}
+
+/** Like `valuesOf`, for encoded params with one character per byte. Params that are not JSON have no values. */
+export const valuesOfKeys = (...keys: readonly string[]): ParamValues => valuesOf(...keys.map(decodedOrAbsent));
+
+function decodedOrAbsent(key: string): unknown {
+  try {
+    return decodeParams(keyBytes(key));
+  } catch (error) {
+    if (error instanceof TrunklineError) return undefined;
+    throw error;
+  }
+}
+
+export function selects(pattern: ParamValues, request: ParamValues): boolean {
+  for (const [path, [hash]] of pattern) if (request.get(path)?.includes(hash!) === false) return false;
+  return true;
+}

@@ -1,0 +1,164 @@
+import {
+  isNewerGeneration,
+  OFFSET,
+  paramsKey,
+  payload,
+  readU53,
+  type Session,
+  Timer,
+  type TimerOwner,
+} from '@trunkline/proto/internal';
+import type { Core } from '../../core/core.js';
+import { ParamsIndex } from '../../core/params-index.js';
+import { type ParamValues, selects, valuesOfKeys } from '../../core/params-pattern.js';
+import type { Upstream } from '../../providers/upstream.js';
+import { outdate } from '../answers/detaching.js';
+import type { Registry } from '../registry.js';
+import { retainsState } from '../status/continuity.js';
+import { streamOf } from '../status/upstream-events.js';
+import type { Stream } from '../stream.js';
+import { Freshness, NO_ID, OVERDUE_AFTER } from './freshness.js';
+import { announceQueryToAll } from './readers.js';
+
+/** A stream that was requested before all remembered invalidations counts as outdated. */
+const MAX_RECENT = 1024;
+
+interface Invalidation {
+  readonly code: number;
+  readonly pattern: ParamValues;
+  readonly id: number;
+}
+
+/** An invalidation, with a number that orders it among the upstream subscriptions. */
+type Recent = Invalidation & { readonly generation: number };
+
+const valuesOfStream = ({ params, state }: Stream): ParamValues => valuesOfKeys(params, state.parsedParams);
+
+/** Finds the streams that an invalidation selects, and outdates their queries and their answers in progress. */
+export class Invalidations implements TimerOwner {
+  /** A code gets its index with its first query or invalidation, and loses it with its last stream. */
+  private readonly indexes = new Map<number, ParamsIndex<Stream>>();
+  private recent: Recent[] = [];
+  /** The latest invalidation that `recent` no longer has. */
+  private forgotten: Recent | undefined = undefined;
+  private readonly queries = new Set<Stream>();
+  /** Runs while a cluster node has queries. */
+  private readonly timer = new Timer(this);
+
+  constructor(
+    private readonly core: Core,
+    private readonly registry: Registry,
+  ) {}
+
+  opened(stream: Stream): void {
+    if (this.indexes.size > 0) this.indexes.get(stream.code)?.set(stream, valuesOfStream(stream));
+  }
+
+  closed(stream: Stream): void {
+    const index = this.indexes.size > 0 ? this.indexes.get(stream.code) : undefined;
+    if (index === undefined) return;
+    this.queries.delete(stream);
+    index.delete(stream);
+    if (index.size === 0) this.indexes.delete(stream.code);
+    if (this.queries.size === 0) this.core.context.timers.stop(this.timer);
+  }
+
+  private indexOf(code: number): ParamsIndex<Stream> {
+    const known = this.indexes.get(code);
+    if (known !== undefined) return known;
+    const index = new ParamsIndex<Stream>();
+    for (const stream of this.registry.streamsOf(code)) index.set(stream, valuesOfStream(stream));
+    if (index.size > 0) this.indexes.set(code, index);
+    return index;
+  }
+
+  /** Returns the number of queries that this dispatcher has asked a provider to run again. */
+  async apply(invalidation: Invalidation): Promise<number> {
+    const { code, pattern, id } = invalidation;
+    const { core, registry } = this;
+    this.remember({ ...invalidation, generation: core.nextGeneration() });
+    const streams = pattern.size === 0 ? [...registry.streamsOf(code)] : this.indexOf(code).select(pattern);
+    let queries = 0;
+    core.bulkTasks.each(streams.values(), (stream) => {
+      if (stream.isClosed) return;
+      outdateStream(stream, id);
+      if (stream.freshness !== undefined && !stream.isNumberedElsewhere) queries++;
+    });
+    await core.bulkTasks.settled();
+    return queries;
+  }
+
+  private remember(invalidation: Recent): void {
+    if (this.recent.push(invalidation) < 2 * MAX_RECENT) return;
+    this.forgotten = this.recent[MAX_RECENT - 1];
+    this.recent = this.recent.slice(MAX_RECENT);
+  }
+
+  /** Handles PARSED from a provider or an upstream dispatcher. */
+  parsed(upstream: Upstream, session: Session, batch: Uint8Array, at: number): void {
+    const fields = session.decode(payload.upstream, batch, at);
+    if (fields === undefined) return;
+    const stream = streamOf(upstream);
+    const isQuery = readU53(batch, at + OFFSET.sequence) === 1;
+    if (isQuery && upstream.provider.relay === undefined && !retainsState(stream)) {
+      const message = `service ${stream.code} needs "keep": "last" for the provideQuery of a value`;
+      stream.end({ code: 'OPTION_INVALID', message });
+      return;
+    }
+    const parsedParams = paramsKey(fields.params);
+    const hasChanged = parsedParams !== stream.state.parsedParams;
+    stream.ensureState().parsedParams = parsedParams;
+    if (hasChanged) this.opened(stream);
+    const isKnownQuery = stream.freshness !== undefined;
+    if (isQuery && !isKnownQuery) this.addQuery(stream);
+    if (isQuery) stream.freshness!.declare(upstream);
+    if (!hasChanged && isKnownQuery) return;
+    this.catchUp(stream, upstream);
+    if (isQuery) announceQueryToAll(stream);
+  }
+
+  private addQuery(stream: Stream): void {
+    stream.ensureState().freshness = new Freshness(stream);
+    this.indexOf(stream.code);
+    this.queries.add(stream);
+    if (this.registry.placement !== undefined && !this.timer.active)
+      this.core.context.timers.start(this.timer, OVERDUE_AFTER);
+  }
+
+  /** Applies the invalidations that have arrived since a request was sent, and before its provider's report. */
+  private catchUp(stream: Stream, { generation }: Upstream): void {
+    const { recent, forgotten } = this;
+    const isLater = (each: Recent | undefined) => each !== undefined && isNewerGeneration(each.generation, generation);
+    if (isLater(forgotten)) outdateStream(stream, NO_ID);
+    if (isLater(forgotten) || !isLater(recent.at(-1))) return;
+    const values = valuesOfStream(stream);
+    for (const { code, pattern, id } of recent.slice(recent.findLastIndex((each) => !isLater(each)) + 1))
+      if (code === stream.code && selects(pattern, values)) outdateStream(stream, id);
+  }
+
+  /** Called when a provider has accepted a request. Unless it has declared a query, the stream no longer is one. */
+  accepted(stream: Stream): void {
+    const { freshness } = stream;
+    if (freshness === undefined || freshness.hasUpstream) return;
+    stream.ensureState().freshness = undefined;
+    this.queries.delete(stream);
+    freshness.retire();
+  }
+
+  /** Runs all queries again, because this node may have missed an invalidation. */
+  rerunAll(): void {
+    this.core.bulkTasks.each([...this.queries].values(), ({ freshness, isClosed }) => {
+      if (!isClosed && freshness?.isRelayed === false) freshness.outdate(NO_ID);
+    });
+  }
+
+  onTimer(): void {
+    if (this.registry.placement?.mayMissInvalidations) this.rerunAll();
+    this.core.context.timers.start(this.timer, OVERDUE_AFTER);
+  }
+}
+
+function outdateStream(stream: Stream, id: number): void {
+  if (stream.freshness === undefined) outdate(stream);
+  else stream.freshness.outdate(id);
+}
