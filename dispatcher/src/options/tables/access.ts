@@ -86,7 +86,7 @@ export const role = section('Permissions of the clients that have this role. Any
   publish: codes('Queues that the role may publish to, and codes for which it may send application messages'),
   consume: codes('Queues that the role may consume from'),
   invalidate: codes(
-    'Live services that the role may [invalidate](command-line.md#invalidating-cached-answers) without the admin permission `reload`',
+    'Live services that the role may [invalidate](command-line.md#invalidating) without the admin permission `reload`',
   ),
   filter: string(
     'a filter expression',
