@@ -203,6 +203,7 @@ export class Checker implements Tap {
       this.fail('retryable', `the marked repeat ${id} has failed with ${attempt.result}`);
     if (retryable || this.permitsUnknown || attempt.isRepeat) return;
     if (isOutcomeUnknown(error) && this.repeatsAcrossStop(attempt)) this.count('repeated keys whose node has stopped');
+    else if (isOutcomeUnknown(error) && this.isFailedRerun(attempt)) this.count('reruns whose handler has failed');
     else this.fail('known', `attempt ${id} has failed with ${attempt.result}`);
   }
 
@@ -214,6 +215,12 @@ export class Checker implements Tap {
       const other = dispatch?.dispatcher ?? own;
       return other !== own && (this.stoppedNodes.has(other) || this.stoppedNodes.has(own));
     });
+  }
+
+  /** Whether an idempotent handler has failed after a run at a node that has stopped, which leaves the outcome unknown. */
+  private isFailedRerun(attempt: Attempt): boolean {
+    if (!this.isIdempotent || !attempt.produced?.startsWith('error')) return false;
+    return attempt.order.runs.some((run) => run !== attempt && this.stoppedNodes.has(run.dispatch!.dispatcher));
   }
 
   private settle(attempt: Attempt, result: string): void {
