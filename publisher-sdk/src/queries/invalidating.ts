@@ -15,8 +15,10 @@ import {
   Type,
 } from '@trunkline/proto/internal';
 
-/** Time for which a caller waits for the confirmation, and after which an attempt is repeated, in milliseconds. */
+/** Time for which a caller waits for the confirmation, in milliseconds. */
 const PATIENCE = 1000;
+/** Time after which another node is tried. It is shorter, so that one frozen node lets no command resolve early. */
+const RETRY_AFTER = 500;
 /** Time after which an attempt is repeated at the same dispatcher, which waits up to 8 seconds for other nodes. */
 const REPEAT_AFTER = 10_000;
 /** Beyond this number of unconfirmed invalidations, further ones cover their whole service, and so are merged. */
@@ -38,6 +40,7 @@ interface Pending {
   readonly name: string;
   readonly number: number;
   readonly timer: Timer;
+  readonly since: number;
   readonly result: Promise<boolean>;
   resolve(isConfirmed: boolean): void;
   /** The session and time of the attempt that has no answer yet. */
@@ -109,12 +112,13 @@ export class Invalidating {
       name,
       number: ++this.lastNumber,
       timer,
+      since: this.context!.clock.now(),
       result,
       resolve,
       attempt: undefined,
     };
     this.pending.set(pending.number, pending);
-    this.context!.timers.start(timer, PATIENCE);
+    this.context!.timers.start(timer, RETRY_AFTER);
     // At the limit, it waits for its timer, so that those which follow are merged with it.
     if (this.pending.size > MAX_PENDING) this.unsent.set(name, pending);
     else this.send(pending);
@@ -152,13 +156,16 @@ export class Invalidating {
     if (!this.unsent.has(pending.name)) this.unsent.set(pending.name, pending);
   }
 
-  /** Called every second while an invalidation is unconfirmed. */
+  /** Called periodically while an invalidation is unconfirmed. */
   private review(pending: Pending): void {
     const { timers, clock } = this.context!;
     const { attempt } = pending;
-    pending.resolve(false);
-    this.reportDelay(pending.code, 'no dispatcher has confirmed it within a second');
-    timers.start(pending.timer, PATIENCE);
+    // A timer can fire slightly early.
+    if (clock.now() - pending.since > PATIENCE - RETRY_AFTER / 10) {
+      pending.resolve(false);
+      this.reportDelay(pending.code, 'no dispatcher has confirmed it within a second');
+    }
+    timers.start(pending.timer, RETRY_AFTER);
     const session = this.sessionFor(pending, attempt?.session);
     if (attempt === undefined || session !== attempt.session || clock.now() - attempt.at >= REPEAT_AFTER)
       this.send(pending, session);

@@ -122,3 +122,17 @@ test('an edge serves its stale rows while the central dispatcher is down', async
   await wait(100);
   assert.deepEqual([table.status, table.size], ['stale', 1]);
 });
+
+test('a command waits for the next provider if that of its query leaves', async () => {
+  const { backend, database, startBackend, page, done, wait } = await startDesk('in a cluster');
+  const { open, create } = page();
+  const table = await open(1);
+  database.takes = 60_000;
+  const seen = create(1).then(() => [table.status, table.size]);
+  await wait(100);
+  database.takes = 10;
+  void backend.close();
+  await wait(100);
+  startBackend();
+  assert.deepEqual(await done(seen), ['live', 1]);
+});

@@ -95,6 +95,7 @@ export const SLOW_FILES = [
   'proto/transports/zmtp/many-connections',
   'publisher/stop',
   'publisher/typed-handlers',
+  'queries/postgres',
   'queues/filtered-purge',
   'queues/pending-calls',
   'subscriber/logged-secrets',

@@ -205,6 +205,7 @@ export const requirements = {
   'test-runners': forLongTests(npmPackage('test/runners', 'vitest')),
   opentelemetry: npmPackage('test/tools', '@opentelemetry/sdk-trace-node'),
   pg: npmPackage('test/tools', 'pg'),
+  'postgres-js': npmPackage('test/tools', 'postgres'),
   'sse-clients': npmPackage('test/tools', 'htmx-ext-sse'),
   'catalogue-packages': npmPackage('test/tools', 'feedsmith'),
   'typescript-5': npmPackage('test/tools', 'typescript'),
