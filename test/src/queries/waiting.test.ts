@@ -124,7 +124,7 @@ test('an edge serves its stale rows while the central dispatcher is down', async
 });
 
 test('a command waits for the next provider if that of its query leaves', async () => {
-  const { backend, database, startBackend, page, done, wait } = await startDesk('in a cluster');
+  const { backend, database, startBackend, page, done, wait } = await startDesk();
   const { open, create } = page();
   const table = await open(1);
   database.takes = 60_000;
