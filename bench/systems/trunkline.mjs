@@ -53,6 +53,8 @@ const trunkline = {
     defaults,
     modules,
     contracts,
+    access: initialAccess,
+    tokens,
     services = SERVICES,
     pollMs,
   } = {}) {
@@ -70,12 +72,13 @@ const trunkline = {
           contracts,
           services,
           access,
+          tokens,
           cluster,
           http,
           log: { level: 'warn' },
         }),
       );
-    write();
+    write(initialAccess);
     const args = [...profiling('daemon'), cliProgram(), 'dispatcher', '--config', file];
     const server = await startServer('trunkline', process.execPath, args, { port: at, pollMs });
     const configure = (access) => {
