@@ -90,12 +90,13 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
     ...(contracts.schemas.length > 0 && { contractSchemas: contracts.schemas }),
   };
   checkRoleFilters(document, configuration);
-  checkFatalFindings(document, configuration, input.acknowledge);
+  const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
+  const file = { input, configuration, literalAt, isPublic: contracts.isPublic };
+  checkFatalFindings(document, file);
   refuseProblems();
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   checkAcknowledgements(document, input.acknowledge);
-  const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
-  const findings = options.production && findingsOf(document, { input, configuration, literalAt });
+  const findings = options.production && findingsOf(document, file);
   return {
     ...(findings && { findings: placeholders.redact(findings).sort(byPlace) }),
     configuration: hidden.size === 0 ? configuration : { ...configuration, placeholders: hidden },

@@ -21,7 +21,7 @@ const shop = defineContract({
   mine: value(3, { perUser: true, body }),
   rows: table(4, { perUser: true, body }),
   inbox: push(5, { perUser: true, body }),
-  open: call(6, { body }),
+  open: call(6, { body, public: true }),
 });
 
 function serve(provider: ContractProvider): string[] {

@@ -41,7 +41,8 @@ test(`every kind of a contract of ${LAST_RELEASE} is served`, requires('git', 'g
   const exporter = runScript(t, [released.command, 'contract', source, file]);
   assert.equal(await exporter.exited, 0, exporter.err);
   const shop: ReturnType<typeof shopOf> = (await import(pathToFileURL(source).href)).default;
-  const more = { contracts: [file], access, dataDirectory: 'data', drain: '50ms' };
+  const acknowledge = [{ finding: 'any-user', role: 'user' }];
+  const more = { contracts: [file], access, acknowledge, dataDirectory: 'data', drain: '50ms' };
   const { address } = await InProcessDaemon.start(t, [], more);
 
   const publisher = await released.import<typeof Publisher>('contract/dist/publisher.js');

@@ -36,6 +36,8 @@ export class Contracts {
   readonly omitted = new Map<string, number>();
   /** The indexes of the entries that contracts define. */
   readonly indexes = new Set<number>();
+  /** The codes of the live services that contracts define, with whether the definition has `public`. */
+  readonly isPublic = new Map<number, boolean>();
   /** False if a file has errors, so that its services are unknown. */
   isComplete = true;
   private readonly root: Record<string, unknown>;
@@ -144,6 +146,7 @@ export class Contracts {
       ...(kind === 'call' && 'command' in asDictionary(own.source) && { retry: false }),
     };
     const index = this.put(defined, kind, place, (key) => (key === 'providers' ? central!.place : within(place, key)));
+    if (kind !== 'queue') this.isPublic.set(code, service.public === true);
     if (kind === 'queue') this.limitAttempts(index);
     else if (supplier !== 'relay') this.addBody(name, service, supplier, index);
     this.schemas.push({ code, ...(isObject(params) && { params }), ...(isObject(body) && { body }) });

@@ -10,6 +10,8 @@ import { common, without } from '../../routing/plan/permission-changes.js';
 import { declaresRuns, needsUser, type ServiceDefinition } from '../../routing/service.js';
 import type { Entries, Entry, Finding, ValidFile } from './finding.js';
 
+const CLAIMS = `compare its params with "claims" in the role's "restrict"`;
+
 const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
 const pathOf = ({ name }: RoleDefinition) => ['access', 'roles', name];
 
@@ -29,8 +31,16 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
       if (!isSeparated(service, role) && without(codes, restricted).length > 0) open.add(service);
     }
     for (const service of open) {
-      const remedy = `set "perUser" or "authorize" on the service, or compare its params with "claims" in the role's "restrict"`;
-      yield anyUser(role, entries.ofService(service), 'request', remedy);
+      const isPublic = service.from === service.to ? file.isPublic.get(service.from) : undefined;
+      if (isPublic) continue;
+      const entry = entries.ofService(service);
+      if (isPublic === undefined)
+        yield anyUser(role, entry, 'request', `set "perUser" or "authorize" on the service, or ${CLAIMS}`);
+      else
+        yield {
+          ...anyUser(role, entry, 'request', `define it with perUser, authorize or public: true, or ${CLAIMS}`),
+          isFatal: true,
+        };
     }
     for (const { code } of readsClaims(role.filter) ? [] : queues) {
       if (common([{ from: code, to: code }], role.codes.consume).length === 0) continue;

@@ -8,6 +8,8 @@ import type { FindingName } from './acknowledgements.js';
 export interface ValidFile {
   readonly input: ConfigurationInput;
   readonly configuration: Configuration;
+  /** For each live service of a contract, by code, whether its definition has `public`. */
+  readonly isPublic: ReadonlyMap<number, boolean>;
   /** Returns the part of a string that comes from neither a variable nor a file. */
   literalAt(text: string, path: Path): string;
 }

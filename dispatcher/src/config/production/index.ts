@@ -1,5 +1,4 @@
 // `check --production`: the part of the production checklist that a file can show.
-import type { Configuration } from '../../routing/configuration.js';
 import type { JsonDocument } from '../document.js';
 import type { ConfigurationProblem } from '../problems.js';
 import { type Acknowledgement, findingSubjects, type SubjectKind, settledFindings } from './acknowledgements.js';
@@ -21,34 +20,48 @@ export function findingsOf(document: JsonDocument, file: ValidFile): Configurati
     ...queueFindings(configuration, entries),
     ...drainFindings(configuration, entries),
   ];
-  const names = new Map<string, number>();
-  for (const { name } of entries.all()) names.set(name, (names.get(name) ?? 0) + 1);
-  // A name that several services have would accept a finding for all of them.
-  const namesOf = ({ name, codes }: Entry) => (names.get(name) === 1 ? [name, codes] : [codes]);
-  const subjectsOf = ({ name, role, service, listener }: Finding): Acknowledgement[] => {
-    const named = { role: [role], service: service ? namesOf(service) : [], listener: [listener] };
-    const kinds: readonly SubjectKind[] = findingSubjects[name];
-    const all = kinds.flatMap((kind) => named[kind].map((subject) => ({ finding: name, [kind]: subject })));
-    return kinds.length === 0 ? [{ finding: name }] : all;
-  };
+  const namesOf = namesIn(entries);
   warnOfUnknownSubjects(document, file, entries.all().flatMap(namesOf));
-  return found.flatMap((finding) => {
-    const ways = subjectsOf(finding);
-    if (ways.some((way) => isAcknowledged(way, input.acknowledge))) return [];
-    return { ...document.describe(finding.at, messageOf(finding, ways[0]!)), finding: finding.name };
-  });
+  return unacknowledged(found, input.acknowledge, namesOf).map(({ at, message, name }) => ({
+    ...document.describe(at, message),
+    finding: name,
+  }));
 }
 
 /** Reports the findings that stop a start unless they are acknowledged. */
-export function checkFatalFindings(
-  document: JsonDocument,
-  configuration: Configuration,
-  acknowledge?: readonly Acknowledgement[],
-): void {
-  for (const finding of natsFindings(configuration)) {
-    const way = { finding: finding.name, ...(finding.listener !== undefined && { listener: finding.listener }) };
-    if (finding.isFatal && !isAcknowledged(way, acknowledge)) document.report(finding.at, messageOf(finding, way));
-  }
+export function checkFatalFindings(document: JsonDocument, file: ValidFile): void {
+  const { input, configuration, isPublic } = file;
+  const entries = new Entries(input);
+  const found = [...natsFindings(configuration), ...(isPublic.size === 0 ? [] : endUserFindings(file, entries))];
+  const fatal = found.filter(({ isFatal }) => isFatal);
+  for (const { at, message } of unacknowledged(fatal, input.acknowledge, namesIn(entries)))
+    document.report(at, message);
+}
+
+type NamesOf = (entry: Entry) => string[];
+
+/** A name that several services have would accept a finding for all of them. */
+function namesIn(entries: Entries): NamesOf {
+  const sharing = Map.groupBy(entries.all(), ({ name }) => name);
+  return ({ name, codes }) => (sharing.get(name)!.length === 1 ? [name, codes] : [codes]);
+}
+
+/** Returns the findings that no entry accepts. Their messages end with the entry that would. */
+function unacknowledged(
+  found: Finding[],
+  acknowledge: readonly Acknowledgement[] | undefined,
+  namesOf: NamesOf,
+): Finding[] {
+  return found.flatMap((finding) => {
+    const { name, role, service, listener } = finding;
+    const named = { role: [role], service: service ? namesOf(service) : [], listener: [listener] };
+    const kinds: readonly SubjectKind[] = findingSubjects[name];
+    const all = kinds.flatMap((kind) => named[kind].map((subject) => ({ finding: name, [kind]: subject })));
+    const ways: Acknowledgement[] = kinds.length === 0 ? [{ finding: name }] : all;
+    return ways.some((way) => isAcknowledged(way, acknowledge))
+      ? []
+      : { ...finding, message: messageOf(finding, ways[0]!) };
+  });
 }
 
 export const isAcknowledged = (way: Acknowledgement, acknowledge: readonly Acknowledgement[] = []): boolean =>

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
-import { blocksOf, read } from '../../docs/repository.js';
+import { read } from '../../docs/repository.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { type RunningCommand, repository, runScript, trunkline } from '../../support/command.js';
 import { createApplication } from './application.js';
@@ -70,7 +70,7 @@ test('the application passes its own test and checks', async (t) => {
   assert.equal(existsSync(join(cwd, 'data')), false);
 });
 
-test("the application compiles with the tutorial's edits, and a shared service must be acknowledged", async (t) => {
+test("the application compiles with the tutorial's edits, and a shared service must be declared public", async (t) => {
   const cwd = await createApplication(t);
   applyTutorialEdits(cwd);
   const withoutVite = {
@@ -86,6 +86,7 @@ test("the application compiles with the tutorial's edits, and a shared service m
   await outputOf(trunkline(t, ['contract', 'contract.ts', 'contract.json'], { cwd }));
   const check = () => trunkline(t, ['check', '--production', '--without-secrets'], { cwd });
   assert.match(await outputOf(check(), 2), /can request "prices" for any user/);
-  edit(join(cwd, 'trunkline.json'), (text) => text.replace('{', `{${blocksOf('docs/tutorial.md')('json')},`));
+  edit(join(cwd, 'contract.ts'), (text) => text.replace('prices: call(1120, {', '$& public: true,'));
+  await outputOf(trunkline(t, ['contract', 'contract.ts', 'contract.json'], { cwd }));
   await outputOf(check());
 });

@@ -277,7 +277,8 @@ for (const address of [CENTRE, EDGE]) {
       ['id', true, ['{"id":1}', '{"id":1}']],
     ] as const) {
       const roles = { visitor: { subscribe: [12], filter: `has(attrs.${name})` } };
-      const guarded = { access: { anonymous: 'visitor', roles }, tokens: [STAFF] };
+      const acknowledge = [{ finding: 'any-user', role: 'visitor' }];
+      const guarded = { access: { anonymous: 'visitor', roles }, tokens: [STAFF], acknowledge };
       const system = new MemoryRelays();
       await system.start(CENTRE, [], { contracts: fileOf(t, Id, false), ...guarded });
       await system.start(EDGE, [{ code: 12, providers: [{ ...relayTo(CENTRE), token: STAFF }] }], guarded);

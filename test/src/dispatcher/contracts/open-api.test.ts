@@ -42,7 +42,14 @@ test('the OpenAPI document has the complete schemas of a contract, and names the
   const services = [{ name: 'ship', storage: 'memory' as const }];
   const access = { roles: { any: { subscribe: 'all', provide: 'all', publish: 'all' } as const }, anonymous: 'any' };
   const daemon = await Daemon.start({
-    configuration: { http: '127.0.0.1:0', contracts, services, access, log: { level: 'error' } },
+    configuration: {
+      http: '127.0.0.1:0',
+      contracts,
+      services,
+      access,
+      acknowledge: [{ finding: 'any-user', role: 'any' }],
+      log: { level: 'error' },
+    },
   });
   t.after(() => daemon.stop());
   const read = async () => (await (await fetch(new URL('openapi.json', daemon.httpAddress))).json()) as Document;
