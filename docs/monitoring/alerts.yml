@@ -52,6 +52,16 @@ groups:
           summary: "{{ $labels.service }} has answered almost nothing for 5 minutes."
           action: trunkline top
 
+      # The range bridges the pauses between commands, which wait only until their maxWait.
+      - alert: TrunklineAuthorizerDown
+        expr: sum by (job, service) (max_over_time(trunkline_problems{kind="authorizer"}[1m])) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Users have been kept out for 2 minutes, because {{ or $labels.service $labels.job }} cannot authorize them."
+          action: trunkline top
+
       - alert: TrunklineSourceStale
         expr: trunkline_streams{status="stale"} > 0
         for: 1m

@@ -47,6 +47,15 @@ export function SessionPage({ route, me }: { readonly route: Route; readonly me:
         {lost > 0 && <b class="alarm">{exactText(lost)} responses were lost. </b>}
         {isMe && 'This is the session of this console page.'}
       </p>
+      {session.authorization.map(({ code, state, decision, reason, since }) => (
+        <p key={`${state} ${code} ${decision} ${since}`}>
+          <b class="alarm">
+            A request for service {code} {state === 'waiting' ? 'has been waiting since' : 'was refused at'}{' '}
+            {moment(since)}:
+          </b>{' '}
+          {reason} (<code>{decision}</code>).
+        </p>
+      ))}
       <Grid
         label="subscriptions"
         question={{ ...question, node, rates: true }}

@@ -5,6 +5,7 @@ import type { Peer } from '../../peers/peer.js';
 import type { StoreStatus } from '../../queues/index.js';
 import type { AdminContext } from '../context.js';
 import { bytesText, counted, shortName } from '../words.js';
+import { addAuthorizerProblems } from './authorization.js';
 import { addCertificateProblems, addConfigurationProblems } from './configuration-problems.js';
 import { type RecentFailures, recentFailures } from './failure-problems.js';
 import { linkProblems } from './link-problems.js';
@@ -28,6 +29,7 @@ export const kinds = [
   'audit',
   'configuration',
   'orphaned',
+  'authorizer',
   'stale',
   'unserved',
   'calls',
@@ -53,6 +55,7 @@ const usualSeverities: Partial<Record<TroubleKind, Severity>> = {
   memory: 'critical',
   node: 'critical',
   audit: 'critical',
+  authorizer: 'critical',
   stale: 'critical',
   unread: 'info',
   backlog: 'info',
@@ -172,6 +175,7 @@ export async function findProblems(
   for (const problem of linkProblems(dispatcher, at)) problemList.add(problem);
   const { stale, unserved, ...ofStreams } = await findStreamProblems(dispatcher, at);
   const services = await findServiceProblems(dispatcher, at);
+  await addAuthorizerProblems(dispatcher, problemList, at);
   addAbsent(dispatcher, problemList);
   addUnattended(dispatcher, problemList, at);
   const behind = await addSessions(dispatcher, problemList, at);

@@ -5,6 +5,7 @@ import type { Provider } from '../../providers/provider.js';
 import { sourceColumns } from '../../sources/view.js';
 import type { AdminContext } from '../context.js';
 import type { List } from '../query/list.js';
+import { heldRequests } from './authorization.js';
 import { hangingRequests } from './hanging-requests.js';
 import { slowRequests } from './slow-requests.js';
 
@@ -49,6 +50,10 @@ export const sessions = {
     slow: array(
       'Requests with slow handlers: code, params, bytes held by the handlers and bytes in the outbox.',
       slowRequests,
+    ),
+    authorization: array(
+      'Requests that wait for an authorizer, and the latest that it has refused: code, state, decision, reason and time.',
+      heldRequests,
     ),
     lost: counter('Responses that the session lost.', ({ lost }) => lost),
     limited: integer('Requests rejected because the session exceeded a limit.', ({ limited }) => limited),

@@ -12,13 +12,14 @@ import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 import { type Decision, decisionOf } from './decision.js';
 import type { Parked } from './parked.js';
+import { noteDecision, noteRefusal } from './refusals.js';
 
 /** How long an unused decision stays open, and a paused subscription's stream, in ms. A reconnect then needs no new run. */
 const LINGER = 30_000;
 /** Interval for checking whether the backlogs of ended subscriptions have been sent, in ms. */
 const SWEEP = 1000;
 
-/** The indexes that `Gates` keeps. */
+/** What all gates of a dispatcher share. */
 export interface GateOwner {
   readonly all: Set<Gate>;
   readonly byMember: WeakMap<StreamMember, Gate>;
@@ -80,7 +81,7 @@ export class Gate implements TimerOwner {
     const decision = this.parked.size > 0 ? 'undecided' : decisionOf(this.stream);
     const refusal = this.refusalAt(decision);
     if (refusal === undefined) return decision === 'allowed';
-    audit(peer, code, refusal);
+    noteRefusal(peer, code, this.stream, refusal);
     throw new TrunklineError(refusal.code, refusal.message, refusal);
   }
 
@@ -129,7 +130,7 @@ export class Gate implements TimerOwner {
       const { stream } = member.lane;
       // The command with which a user leaves a team must get its answer.
       if (stream.command?.isWaiting === false) continue;
-      audit(member.peer, stream.code, refusal);
+      noteRefusal(member.peer, stream.code, this.stream, refusal);
       if (stream.command === undefined) revoke(member, refusal);
       else stream.end(refusal);
     }
@@ -152,10 +153,11 @@ export class Gate implements TimerOwner {
     const { stream, ending } = this;
     const decision = decisionOf(stream);
     this.isDue = false;
+    if (decision === 'allowed' || decision === 'denied') noteDecision(stream);
     this.cutOff(decision);
     if (ending !== undefined)
       for (const parked of this.parked) {
-        audit(parked.peer, parked.code, ending);
+        noteRefusal(parked.peer, parked.code, this.stream, ending);
         parked.refuse(ending);
       }
     else if (decision !== 'undecided' || stream.isClosed) this.retryParked();
@@ -190,8 +192,4 @@ export class Gate implements TimerOwner {
     stream.unpin(this.refusalAt(decisionOf(stream)) === undefined ? LINGER : 0);
     if (stream.linger?.isUnused) stream.linger.charge(this.usage);
   }
-}
-
-function audit(peer: Peer, code: number, refusal: Ending): void {
-  if (refusal.code === 'FORBIDDEN') peer.core.audit.note(peer.subject, 'subscribe', `${code}`, 'FORBIDDEN');
 }
