@@ -57,6 +57,14 @@ export const ENTRY_POINTS: Readonly<Record<string, string>> = {
   '@trunkline/proto/zmtp': '@trunkline/proto/internal/node',
 };
 
+/** Reports a refused configuration as a case of its own, and applies the upgrade step, so that its programs still run. */
+const ACKNOWLEDGE_QUOTE = `await t.test('the configuration is valid', async (t) => {
+    assert.equal(await trunkline(t, ['check'], { cwd, env }).exited, 0);
+  });
+  const settings = (await import('node:fs')).readFileSync(join(cwd, 'trunkline.json'), 'utf8');
+  write('trunkline.json', settings.replace('{', '{"acknowledge": [{"finding": "any-user", "service": "quote"}],'));
+  `;
+
 /**
  * Edits of the release's test code, for the places where it relies on something internal that has changed since, or writes
  * a service of its own that needs an upgrade step. They must not change a program of the manual, or what a test expects of it.
@@ -70,6 +78,10 @@ export const ADAPTATIONS: readonly { readonly file: string; readonly from: strin
   })),
   // The test signs a token of its own that lasts for decades.
   { file: 'docs/contracts.test', from: 'exp: 4e9', to: 'exp: Math.floor(Date.now() / 1000) + 3600' },
+  ...Object.entries({
+    'docs/contracts.test': "trunkline(t, ['dispatcher'], { cwd, env });",
+    'browser/orders.test': "let dispatcher = trunkline(t, ['dispatcher'], { cwd, env });",
+  }).map(([file, from]) => ({ file, from, to: ACKNOWLEDGE_QUOTE + from })),
   // The template pins the zod that exported its contract file, and later versions write other patterns.
   {
     file: 'cli/template/react.test',
