@@ -125,6 +125,8 @@ export const Flag = {
   DERIVED: 128,
   /** The answer to a REQUEST is cached, so the dispatcher needs its parsed params. */
   CACHED: 32,
+  /** A REQUEST asks for the decision of an authorizer. */
+  AUTHORIZER: 8,
 } as const;
 
 const names = new Map<number, string>(Object.entries(Type).map(([name, type]) => [type, name]));

@@ -53,10 +53,10 @@ export class Query implements Runnable {
 
   private schedule(due: Due): void {
     this.due = due;
-    const { peer, over } = this.subscription;
+    const { runLimit, over } = this.subscription;
     if (due === 'no' || over || this.interrupt !== undefined) return;
     if (due === 'awaited') void this.run();
-    else peer.runLimit.add(this, due);
+    else runLimit.add(this, due);
   }
 
   private onTimer(): void {
@@ -70,12 +70,12 @@ export class Query implements Runnable {
 
   async run(): Promise<void> {
     const { subscription, work, timer } = this;
-    const { timers, clock, runLimit, random } = subscription.peer;
+    const { timers, clock, random } = subscription.peer;
     const safety = this.due === 'safety';
     const startedAt = clock.now();
     this.covered = this.token;
     this.due = 'no';
-    runLimit.delete(this);
+    subscription.runLimit.delete(this);
     timers.start(timer, RUN_TIMEOUT);
     try {
       const result = await new Promise((resolve, reject) => {
@@ -102,8 +102,8 @@ export class Query implements Runnable {
 
   /** Called when the subscription has ended. A run in progress gives up its place in the `RunLimit`. */
   close(reason: TrunklineError): void {
-    const { timers, runLimit } = this.subscription.peer;
-    timers.stop(this.timer);
+    const { peer, runLimit } = this.subscription;
+    peer.timers.stop(this.timer);
     runLimit.delete(this);
     this.interrupt?.(reason);
   }

@@ -8,6 +8,9 @@ export interface Runnable {
   run(): Promise<void>;
 }
 
+/** @internal */
+export type RunLimits = Readonly<Record<'queries' | 'authorizers', RunLimit>>;
+
 /** @internal Limits the runs of a provider's queries that no command or new subscriber waits for. */
 export class RunLimit {
   private readonly announced = new Set<Runnable>();

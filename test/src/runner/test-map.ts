@@ -62,6 +62,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
     'sim/commands',
     'sim/kinds',
     'sim/streams',
+    'sim/teams',
   ],
   'dispatcher/src/routing': dispatcher('config', 'reload'),
   'dispatcher/*': ['package', ...PAGE_CHECKS],

@@ -18,7 +18,8 @@ export interface HeadRequest {
   answer(error?: TrunklineError): void;
 }
 
-export function checkHead(dispatcher: AdminContext, head: HeadRequest, since = dispatcher.core.now()): void {
+/** @param parkedAt When the request arrived, if it has waited for an authorizer since. */
+export function checkHead(dispatcher: AdminContext, head: HeadRequest, parkedAt?: number): void {
   const { core, registry } = dispatcher;
   const { peer, code, message, answer } = head;
   try {
@@ -31,7 +32,8 @@ export function checkHead(dispatcher: AdminContext, head: HeadRequest, since = d
     admission.admit(peer, service, code, fields);
     admission.laneOptions(peer, service, fields, code);
     const gate = service.protection === undefined ? undefined : registry.gates.gateFor(peer, service, fields.key);
-    if (gate?.admits(peer, code) === false) {
+    if (gate?.admits(peer, code, parkedAt === undefined) === false) {
+      const since = parkedAt ?? core.now();
       const retry = () => checkHead(dispatcher, head, since);
       const refuse = (refusal: Refusal) => answer(new TrunklineError(refusal.code, refusal.message, refusal));
       new Parked(gate, { peer, code, request: 1, params: fields.key, since, maxWait: MAX_WAIT, retry, refuse });

@@ -1,7 +1,9 @@
 // Enforces one decision of an authorizer at the dispatcher of its user (PROTOCOL.md §46.4):
 //
-// 1. A request passes while the decision is `allowed`, is refused while it is `denied`, and is parked otherwise.
-// 2. The subscriptions that have passed are cut off when the decision changes, before the next response of any stream.
+// 1. A request passes while the decision is `allowed`, and is refused while it is `denied`. It is parked otherwise, and
+//    while an invalidation awaits its run.
+// 2. The subscriptions that have passed are cut off when the decision changes, before the next response of any stream,
+//    or when an invalidation has awaited its run for too long.
 // 3. The gate keeps the decision's stream open while it has requests or subscriptions, and then lets it linger.
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
@@ -16,6 +18,8 @@ import { noteDecision, noteRefusal } from './refusals.js';
 
 /** How long an unused decision stays open, and a paused subscription's stream, in ms. A reconnect then needs no new run. */
 const LINGER = 30_000;
+/** How long open subscriptions continue after an invalidation that no run has confirmed, in ms. */
+const GRACE = 2000;
 /** Interval for checking whether the backlogs of ended subscriptions have been sent, in ms. */
 const SWEEP = 1000;
 
@@ -33,6 +37,7 @@ export class Gate implements TimerOwner {
   private readonly draining = new Set<StreamMember>();
   readonly parked = new Set<Parked>();
   private readonly sweep = new Timer(this);
+  private readonly grace = new Timer({ onTimer: () => this.review() });
   private ending: Ending | undefined = undefined;
   private isDue = false;
 
@@ -43,13 +48,26 @@ export class Gate implements TimerOwner {
     private readonly usage: Peer['streams'],
   ) {
     owner.all.add(this);
-    stream.ensureState().gate = this;
+    const state = stream.ensureState();
+    state.gate = this;
+    state.onFreshness = () => this.review();
     stream.pin();
     this.reviewSoon();
   }
 
   private get authorizer(): string {
     return `the authorizer ${this.stream.service.definition.name}`;
+  }
+
+  /** An answer that an invalidation has overtaken neither admits nor refuses a request. */
+  private get confirmedDecision(): Decision {
+    return this.stream.freshness?.isOutdated ? 'undecided' : decisionOf(this.stream);
+  }
+
+  /** Time until the open subscriptions pause because of an invalidation, in ms. */
+  private get graceLeft(): number {
+    const { freshness, core } = this.stream;
+    return (freshness?.outdatedSince ?? Number.POSITIVE_INFINITY) + GRACE - core.now();
   }
 
   /** Explains why requests wait. */
@@ -75,10 +93,13 @@ export class Gate implements TimerOwner {
 
   /**
    * Returns false if a request has to be parked. A new request does not overtake those that are.
+   * @param isNew False if the request has been parked before.
    * @throws TrunklineError if the request is refused.
    */
-  admits(peer: Peer, code: number): boolean {
-    const decision = this.parked.size > 0 ? 'undecided' : decisionOf(this.stream);
+  admits(peer: Peer, code: number, isNew: boolean): boolean {
+    // A node that may have missed an invalidation assumes one for each request, but not again for its retry.
+    if (isNew) this.stream.freshness?.mustWait();
+    const decision = this.parked.size > 0 ? 'undecided' : this.confirmedDecision;
     const refusal = this.refusalAt(decision);
     if (refusal === undefined) return decision === 'allowed';
     noteRefusal(peer, code, this.stream, refusal);
@@ -108,7 +129,7 @@ export class Gate implements TimerOwner {
 
   /** Called after every change of the decision's stream. */
   review(): void {
-    this.cutOff(decisionOf(this.stream));
+    this.cutOff();
     this.reviewSoon();
   }
 
@@ -119,10 +140,13 @@ export class Gate implements TimerOwner {
     this.stream.core.context.flusher.add(this);
   }
 
-  private cutOff(decision: Decision): void {
+  /** Even an overtaken `false` ends subscriptions, because it is newer than the `true` that has admitted them. */
+  private cutOff(): void {
+    const decision = decisionOf(this.stream);
     const refusal = this.refusalAt(decision);
     if (refusal !== undefined) this.revokeAll(refusal);
-    else if (decision === 'undecided') this.pauseAll();
+    else if (this.graceLeft <= 0) this.pauseAll('withRuns');
+    else if (decision === 'undecided') this.pauseAll('withoutRuns');
   }
 
   private revokeAll(refusal: Ending): void {
@@ -139,29 +163,45 @@ export class Gate implements TimerOwner {
     this.draining.clear();
   }
 
-  /** Runs continue, because they have a deadline, and every deployment of a backend interrupts its authorizers. */
-  private pauseAll(): void {
+  /** A mere interruption spares the runs of calls and commands, because every deployment of a backend causes one. */
+  private pauseAll(extent: 'withRuns' | 'withoutRuns'): void {
     for (const member of this.members) {
       const { stream } = member.lane;
-      if (declaresRuns(stream.service.definition) || stream.command !== undefined) continue;
-      stream.ensureLinger().hold(LINGER);
-      pause(member, this.obstacle.message);
+      const { command, service } = stream;
+      if (extent === 'withoutRuns' && (command !== undefined || declaresRuns(service.definition))) continue;
+      const { message } = this.obstacle;
+      if (command === undefined) {
+        stream.ensureLinger().hold(LINGER);
+        pause(member, message);
+      } else if (command.isWaiting)
+        stream.end({ code: 'NOT_PROVIDED', message: `the command has not run, because ${message}`, retryable: true });
     }
   }
 
   flush(): void {
-    const { stream, ending } = this;
-    const decision = decisionOf(stream);
+    const { stream, ending, confirmedDecision: decision } = this;
     this.isDue = false;
     if (decision === 'allowed' || decision === 'denied') noteDecision(stream);
-    this.cutOff(decision);
+    this.cutOff();
     if (ending !== undefined)
       for (const parked of this.parked) {
         noteRefusal(parked.peer, parked.code, this.stream, ending);
         parked.refuse(ending);
       }
     else if (decision !== 'undecided' || stream.isClosed) this.retryParked();
+    this.awaitRun();
     this.onTimer();
+  }
+
+  /** Times the grace period of an outdated decision, and tells the provider if requests wait for its run. */
+  private awaitRun(): void {
+    const { stream, grace, graceLeft, parked } = this;
+    const { timers } = stream.core.context;
+    timers.stop(grace);
+    if (stream.isClosed || !stream.freshness?.isOutdated) return;
+    if (graceLeft > 0 && this.members.size > 0) timers.start(grace, Math.ceil(graceLeft));
+    if (parked.size > 0)
+      stream.freshness.wait('gate', { isWanted: () => parked.size > 0, done: () => this.reviewSoon() });
   }
 
   /** Repeats the whole admission of the parked requests, because their role or service may have changed. */
@@ -187,7 +227,9 @@ export class Gate implements TimerOwner {
   private release(): void {
     const { stream } = this;
     if (!this.owner.all.delete(this)) return;
-    stream.ensureState().gate = undefined;
+    const state = stream.ensureState();
+    state.gate = undefined;
+    state.onFreshness = undefined;
     if (stream.isClosed) return;
     stream.unpin(this.refusalAt(decisionOf(stream)) === undefined ? LINGER : 0);
     if (stream.linger?.isUnused) stream.linger.charge(this.usage);

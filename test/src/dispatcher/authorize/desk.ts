@@ -1,4 +1,4 @@
-import { Connection, silentLog } from '@trunkline/proto/internal';
+import { Connection, silentLog, Timer } from '@trunkline/proto/internal';
 import { Provider } from '@trunkline/publisher/core';
 import { Client } from '@trunkline/subscriber/core';
 import { MemoryCluster } from '../../support/memory-cluster.js';
@@ -122,6 +122,11 @@ export class Desk {
 
   reload(list: object[]) {
     return this.server.reload(configure(list, { access }));
+  }
+
+  /** Waits for `ms` on the virtual clock, which something else advances. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.server.runtime.timers.start(new Timer({ onTimer: () => resolve() }), ms));
   }
 
   advance(ms = 100): Promise<void> {

@@ -1,0 +1,151 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { command } from '@trunkline/subscriber/core';
+import { record } from '../../support/memory-system.js';
+import { COUNT, MEMBER, NEWS, places, RED, REPLY, REPORT } from './desk.js';
+
+const BOB = { user: 'token:bob', team: 'red' };
+
+for (const [where, start] of places) {
+  /** The authorizer reads its answer at once. While `isHeld` is set, it returns that only when the test calls `finish`. */
+  const serving = async () => {
+    const desk = await start();
+    const backend = desk.serveData();
+    const decider = desk.provider();
+    const runs = { isHeld: false, count: 0, held: [] as (() => void)[] };
+    decider.provideQuery(MEMBER, async ({ params }) => {
+      const answer = desk.isMember(params);
+      runs.count++;
+      if (runs.isHeld) await new Promise<void>((resolve) => runs.held.push(resolve));
+      return answer;
+    });
+    const bob = desk.client('bob');
+    const lines = record(bob.subscribe(NEWS, RED));
+    assert.equal(await desk.outcome(bob.request(REPORT, RED)), 'report 1');
+    const invalidate = async (isMember: boolean) => {
+      if (isMember) desk.members.add('bob red');
+      else desk.members.delete('bob red');
+      const confirmed = backend.invalidate(MEMBER, BOB);
+      await desk.advance(1);
+      assert.equal(await confirmed, true);
+    };
+    const finish = () => {
+      runs.held.shift()!();
+      return desk.advance(10);
+    };
+    return { desk, backend, decider, runs, bob, lines, invalidate, finish };
+  };
+
+  test(`an invalidation from another process removes a member, and one that changes nothing pauses nobody, ${where}`, async () => {
+    const { desk, bob, lines, invalidate, runs } = await serving();
+    await invalidate(true);
+    await desk.advance(5000);
+    await desk.write('one');
+    await invalidate(false);
+    await desk.write('two');
+    assert.deepEqual([lines, runs.count], [['live', 'one', 'end FORBIDDEN'], 3]);
+    await invalidate(true);
+    assert.equal(await desk.outcome(bob.request(REPORT, RED)), 'report 1');
+  });
+
+  test(`a yes that was read before the removal opens nothing, ${where}`, async () => {
+    const { desk, bob, invalidate, runs, finish } = await serving();
+    runs.isHeld = true;
+    await invalidate(true);
+    const early = bob.request(REPORT, RED);
+    assert.equal(await desk.outcome(early), 'waiting');
+    await invalidate(false);
+    const late = desk.client('bob').request(REPORT, RED);
+    const outcomes = async () => [await desk.outcome(early), await desk.outcome(late)];
+    await finish();
+    assert.deepEqual(await outcomes(), ['waiting', 'waiting']);
+    await finish();
+    assert.deepEqual(await outcomes(), ['FORBIDDEN', 'FORBIDDEN']);
+  });
+
+  test(`a no that was read before the user was added refuses no request, ${where}`, async () => {
+    const { desk, bob, invalidate, runs, finish } = await serving();
+    runs.isHeld = true;
+    await invalidate(false);
+    await invalidate(true);
+    const answer = bob.request(REPORT, RED);
+    assert.equal(await desk.outcome(answer), 'waiting');
+    await finish();
+    await finish();
+    assert.equal(await desk.outcome(answer), 'report 1');
+  });
+
+  test(`an unused yes is outdated too, ${where}`, async () => {
+    const { desk, backend, runs } = await serving();
+    assert.equal(await desk.outcome(desk.client('ada').request(REPORT, RED), 1000), 'report 1');
+    runs.isHeld = true;
+    desk.members.delete('ada red');
+    void backend.invalidate(MEMBER, { user: 'token:ada' });
+    await desk.advance(1);
+    assert.equal(await desk.outcome(desk.client('ada').request(REPORT, RED), 3000), 'waiting');
+  });
+
+  test(`subscriptions pause 2 seconds after an invalidation that a frozen backend does not answer, ${where}`, async () => {
+    const { desk, lines, invalidate, runs, finish } = await serving();
+    runs.isHeld = true;
+    await invalidate(true);
+    await desk.advance(1900);
+    await desk.write('early');
+    await desk.advance(100);
+    await desk.write('late');
+    assert.deepEqual(lines, ['live', 'early', 'disconnected']);
+    await desk.advance(6000);
+    await finish();
+    assert.deepEqual(lines, ['live', 'early', 'disconnected', 'live', 'late']);
+  });
+
+  test(`an overdue invalidation also holds back a running call and a waiting command, ${where}`, async () => {
+    const { desk, backend, bob, runs, finish } = await serving();
+    const { promise, resolve } = Promise.withResolvers<string>();
+    void backend.close();
+    const other = desk.provider();
+    other.provideCall(REPORT, () => promise);
+    desk.members.add('bob blue');
+    const blue = { params: { team: 'blue' } };
+    const [call, waiting] = [bob.request(REPORT, blue), command(bob, REPLY, blue)];
+    waiting.catch(() => {});
+    await desk.advance(1000);
+    runs.isHeld = true;
+    desk.members.delete('bob blue');
+    void other.invalidate(MEMBER, { team: 'blue' });
+    await desk.advance(2100);
+    resolve('secret');
+    assert.deepEqual([await desk.outcome(call), await desk.outcome(waiting)], ['waiting', 'NOT_PROVIDED']);
+    await finish();
+    assert.equal(await desk.outcome(call), 'FORBIDDEN');
+  });
+
+  test(`a safety rerun that takes long pauses nobody, and finds an unannounced removal, ${where}`, async () => {
+    const { desk, bob, lines, runs, finish } = await serving();
+    runs.isHeld = true;
+    desk.members.delete('bob red');
+    await desk.advance(35_000);
+    assert.deepEqual([runs.held.length, lines], [1, ['live']]);
+    assert.equal(await desk.outcome(bob.request(REPORT, RED)), 'report 1');
+    await finish();
+    assert.deepEqual(lines, ['live', 'end FORBIDDEN']);
+  });
+
+  test(`an authorizer does not wait behind other queries, ${where}`, async () => {
+    const { desk, backend, decider, lines, invalidate } = await serving();
+    let hangs = false;
+    decider.provideQuery(COUNT, () => (hangs ? new Promise(() => {}) : 0));
+    const ada = desk.client('ada');
+    for (let team = 0; team < 10; team++) {
+      desk.members.add(`ada ${team}`);
+      ada.subscribe(COUNT, { params: { team: `${team}` } });
+    }
+    await desk.advance();
+    hangs = true;
+    void backend.invalidate(COUNT);
+    await desk.advance();
+    await invalidate(false);
+    await desk.advance(10);
+    assert.deepEqual(lines, ['live', 'end FORBIDDEN']);
+  });
+}
