@@ -181,6 +181,14 @@ test('React hooks', requires('chromium'), async (t) => {
     });
   }
 
+  await t.test('FORBIDDEN drops the rows, the initial data and the placeholder, until a refetch succeeds', async () => {
+    await page.run(`show({ token: ada }, 2, {}, ${early})`);
+    (await load(1)).end({ code: 'FORBIDDEN', message: 'no longer a member' });
+    await shows('ended FORBIDDEN');
+    assert.deepEqual(await rendersOf('refetch()', 'loading'), ['loading']);
+    await load(2);
+  });
+
   await t.test("a hook that mounts after a change of user ignores the first user's initial data", async () => {
     await page.run('show({ token: ada })');
     assert.doesNotMatch((await rendersOf(`show({ token: bob }, 1, {}, ${early})`, 'live bob')).join(), /ada/);
