@@ -185,8 +185,11 @@ class TeamsSimulation {
       this.pick([
         () => (client.connection.session?.link as MemoryLink | undefined)?.cut(),
         () => {
-          if (this.freeze === undefined) this.freeze = Promise.withResolvers();
-          else this.thaw();
+          if (this.freeze !== undefined) return this.thaw();
+          this.freeze = Promise.withResolvers();
+          this.change(seat);
+          // These rows are written just after open subscriptions must have paused.
+          void this.desk.sleep(GRACE + 50).then(() => this.write(team));
         },
         () => {
           void this.decider.close();
@@ -195,6 +198,9 @@ class TeamsSimulation {
       ]),
     ])();
     for (const each of TEAMS) this.write(each);
+    // Most members have a page open, so that a removal has something to cut off.
+    for (const each of this.seats)
+      if (each.removal === undefined && (each.table?.status ?? 'ended') === 'ended') this.openTable(each);
   }
 
   async run(steps: number): Promise<void> {
