@@ -92,7 +92,8 @@ export function parseConfiguration(bytes: Uint8Array, options: RuleOptions): Loa
   checkRoleFilters(document, configuration);
   const literalAt = (text: string, path: Path) => placeholders.literalOf(text, path);
   const file = { input, configuration, literalAt, isPublic: contracts.isPublic };
-  checkFatalFindings(document, file);
+  // An error would be blamed on the stand-ins for secrets, so that check lists these among its other findings.
+  if (options.standIn === undefined) checkFatalFindings(document, file);
   refuseProblems();
   checkMemoryLimit(document, configuration.memoryLimit, options.availableMemory);
   checkAcknowledgements(document, input.acknowledge);
