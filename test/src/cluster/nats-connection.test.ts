@@ -1,5 +1,7 @@
 // A connection leaves a NATS server that has stopped reading, however much data waits for that server.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { silentLog } from '@trunkline/proto/internal';
 import { NatsConnection } from '../../../dispatcher/dist/cluster/nats/connection.js';
@@ -60,4 +62,25 @@ test('changes the server on request behind a single URL', requires('nats-server'
   await until(() => connection.client !== undefined, 'the connection is up');
   connection.changeServer('test');
   await until(() => balancer.connections === 2 && connection.client !== undefined, 'a second connection is up');
+});
+
+test('closes while servers that refuse its password keep announcing each other', async (t) => {
+  const hosts: string[] = [];
+  let refusals = 0;
+  for (let count = 0; count < 3; count++) {
+    const server = createServer((socket) => {
+      const info = { version: '2.15.0', proto: 1, max_payload: 1024, auth_required: true, connect_urls: hosts };
+      socket.on('error', () => {}).write(`INFO ${JSON.stringify(info)}\r\n`);
+      socket.once('data', () => socket.end("-ERR 'Authorization Violation'\r\n", () => refusals++));
+    }).listen(0, '127.0.0.1');
+    t.after(() => void server.close());
+    await once(server, 'listening');
+    hosts.push(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+  }
+  const servers = hosts.map((host) => `nats://user:wrong@${host}`);
+  const connection = new NatsConnection({ servers }, 'test', 'a', silentLog);
+  await until(() => refusals > hosts.length, 'a server is tried again');
+  let isClosed = false;
+  void connection.close().then(() => (isClosed = true));
+  await until(() => isClosed, 'the connection has closed');
 });

@@ -1,6 +1,7 @@
 // Everything that depends on the internals of nats.js. The version is pinned, and `nats-connection.test.ts` and
 // `nats-failures.test.ts` cover each use.
 
+import { addAbortListener } from 'node:events';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions, NatsConnection as NatsClient } from '@nats-io/transport-node';
 import { withTlsReasons } from '@trunkline/proto/internal/connect';
@@ -39,23 +40,29 @@ const CLOSE_TIMEOUT_MS = 100;
 
 /**
  * Like `connect` of nats.js, but reports every failed attempt. Its `waitOnFirstConnect` callback sees neither reconnects
- * nor failed DNS lookups. Resolves with undefined if all servers have failed.
+ * nor failed DNS lookups. Resolves with undefined if all servers have failed, or once `signal` is aborted. Servers that
+ * refuse the credentials still announce each other, and are then tried without end.
  */
 export async function connectClient(
   options: ConnectionOptions,
   onFailure: FailureListener,
+  signal?: AbortSignal,
 ): Promise<NatsClient | undefined> {
   const library = (await import('@nats-io/transport-node')) as unknown as Library;
+  if (signal?.aborted) return undefined;
   // Only `connect` registers the TCP transport. It then rejects these mutually exclusive options without dialing.
   library.connect({ ...options, port: 1 }).catch(() => {});
   const client = new library.NatsConnectionImpl(options);
   client.protocol = new library.ProtocolHandler(client.options, client);
   client.protocol.closeTimeout = CLOSE_TIMEOUT_MS;
   reportFailures(client.protocol, onFailure);
-  return client.protocol.dialLoop().then(
+  const { promise: aborted, resolve } = Promise.withResolvers<undefined>();
+  using _listener = signal && addAbortListener(signal, () => resolve(client.close().then(() => undefined)));
+  const connected = client.protocol.dialLoop().then(
     () => client,
     () => undefined,
   );
+  return await Promise.race([connected, aborted]);
 }
 
 function reportFailures(protocol: Protocol, onFailure: FailureListener): void {

@@ -232,7 +232,7 @@ export class NatsConnection {
 
   /** Runs one NATS client, which reconnects automatically. Resolves when the client closes. */
   private async connectOnce(): Promise<void> {
-    const client = await connectClient(await this.clientOptions(), (server, reason) => this.logFailure(server, reason));
+    const client = await connectClient(await this.clientOptions(), this.logFailure.bind(this), this.closing.signal);
     this.hasFailed = client === undefined;
     if (client === undefined) return;
     if (this.closing.signal.aborted) {
