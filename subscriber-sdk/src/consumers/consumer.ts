@@ -113,6 +113,8 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   /** Undefined for a member of a group, and until the dispatcher has accepted the consumer. */
   private resumePosition: ResumePosition | undefined = undefined;
   private wasAccepted = false;
+  /** The reason for waiting that has been logged since the last acceptance. */
+  private loggedWait = '';
   private hasWarnedOfLimit = false;
   private running = 0;
   /** Whether the dispatcher may still count a handler as occupied by a message that it has taken back. */
@@ -591,6 +593,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
     Object.assign(this.progress, { begun: 0, received: 0 });
     if (this.fields.group === '') this.resumeIn(accepted);
     this.wasAccepted = true;
+    this.loggedWait = '';
     this.acceptance.resolve();
     if (this.hasListener('accepted')) this.emit('accepted', { ...accepted, epoch: accepted.epoch.slice() });
     this.move('active');
@@ -626,7 +629,9 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
 
   /** @internal */
   waits(waiting: WaitingEvent): void {
-    if (!this.emit('waiting', waiting)) this.side.log.warn({ code: waiting.code }, waiting.message);
+    if (this.emit('waiting', waiting) || waiting.message === this.loggedWait) return;
+    this.loggedWait = waiting.message;
+    this.side.log.warn({ code: waiting.code }, waiting.message);
   }
 
   /** @internal Called when the session is lost. The dispatcher redelivers the unacknowledged messages. */
