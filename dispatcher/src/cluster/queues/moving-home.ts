@@ -1,7 +1,7 @@
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { QueueHomes } from '../../routing/queue-homes.js';
 import type { Membership } from '../membership/membership.js';
-import type { ClusterOptions } from '../ports.js';
+import type { ClusterOptions, Lease } from '../ports.js';
 import { HostedQueues, type QueuesHost } from './hosted-queues.js';
 import type { RemoteQueues } from './remote-queues.js';
 import type { QueueReplica, ReplicaStatus } from './replica.js';
@@ -34,6 +34,13 @@ const moves: Readonly<Record<Role, readonly Role[]>> = {
   home: ['closing'],
   closing: ['standby'],
 };
+
+/** @param ranges Ascending pairs of first and last code. */
+function firstMissing(ranges: readonly number[], homes: QueueHomes): number | undefined {
+  for (let at = 0; at < ranges.length; at += 2)
+    for (let code = ranges[at]!; code <= ranges[at + 1]!; code++) if (!homes.has(code)) return code;
+  return undefined;
+}
 
 export interface MovingHomeParts {
   readonly host: QueuesHost;
@@ -68,8 +75,8 @@ export class MovingHome implements TimerOwner {
   private nextAttempt = Number.NEGATIVE_INFINITY;
   private announced = '';
   private awaited: readonly string[] = [];
-  /** The process that was last seen as the home, and the fingerprint of its configured queues. */
-  private lastHome: { node: string; run: ReplicaStatus['run']; queues: string } | undefined = undefined;
+  /** The process that was last seen as the home, and its configured queues. */
+  private lastHome: (Pick<Lease, 'node' | 'queues' | 'terms'> & Pick<ReplicaStatus, 'run'>) | undefined = undefined;
   private readonly timer = new Timer(this);
 
   constructor(private readonly parts: MovingHomeParts) {
@@ -91,7 +98,7 @@ export class MovingHome implements TimerOwner {
     else if (this.parts.host.core.isDraining) state = 'leaving';
     else if (role === 'closing' && state === 'standby') state = 'loading';
     const error = (copy.error || (hasFailed ? failure.message : '')).slice(0, MAX_ERROR);
-    const handicap = copy.handicap || this.missingListener();
+    const handicap = copy.handicap || this.missingListener() || this.missingQueue();
     const { inMemory } = this.parts.homes();
     const lists = { ...(awaited.length > 0 && { awaited }), ...(inMemory.length <= MAX_IN_MEMORY && { inMemory }) };
     return { ...copy, state, error, handicap, run: replica.run, claim, ...lists };
@@ -104,6 +111,18 @@ export class MovingHome implements TimerOwner {
     return other === undefined
       ? ''
       : `it has no "amqp" section, so it cannot serve the AMQP clients of node ${other.node}`;
+  }
+
+  /** A takeover would orphan a queue that this node's file lacks, and end its consumers. */
+  private missingQueue(): string {
+    const { membership, homes, ownQueues } = this.parts;
+    if (this.role === 'opening' || this.role === 'home') return '';
+    // A node that has seen no home cannot tell which file is in force.
+    for (const { node, queues, terms } of this.lastHome === undefined ? membership.nodes.others() : [this.lastHome]) {
+      const code = queues === ownQueues() ? undefined : firstMissing(terms?.unplaced ?? [], homes());
+      if (code !== undefined) return `its file lacks queue ${code}, which node ${node} has`;
+    }
+    return '';
   }
 
   private move(next: Role): void {
@@ -157,7 +176,7 @@ export class MovingHome implements TimerOwner {
     if (role === 'opening' || role === 'home') return;
     const { nodes } = this.parts.membership;
     const home = currentHome(nodes.others());
-    for (const { node, replica, queues } of nodes.others()) {
+    for (const { node, replica, queues, terms } of nodes.others()) {
       if (replica === undefined) continue;
       const wasHome = node === lastHome?.node && replica.run === lastHome.run;
       if (wasHome && queues !== lastHome.queues) {
@@ -165,7 +184,7 @@ export class MovingHome implements TimerOwner {
         homes.isOutdated = queues !== this.parts.ownQueues();
         homes.inMemoryAtHome = replica.inMemory;
       }
-      if (home === undefined ? wasHome : node === home.node) this.lastHome = { node, run: replica.run, queues };
+      if (home === undefined ? wasHome : node === home.node) this.lastHome = { node, run: replica.run, queues, terms };
     }
   }
 
