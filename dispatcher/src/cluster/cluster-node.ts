@@ -33,6 +33,7 @@ import { LinkSenders } from './rpc/link-senders.js';
 import { StrandedClients } from './stranded-clients.js';
 import { InheritedRows } from './streams/inherited-rows.js';
 import { nodeAdmission, paceBacklog, receivePosition, receiveShare } from './streams/node-subscriptions.js';
+import { Pauses } from './streams/pauses.js';
 import { RemotePushes } from './streams/remote-pushes.js';
 import { StreamRouter } from './streams/stream-router.js';
 
@@ -70,6 +71,7 @@ export class ClusterNode implements Cluster {
   private readonly recordings: RemoteRecorder;
   private readonly stranded: StrandedClients;
   private readonly commandKeys: CommandKeys;
+  private readonly pauses: Pauses;
   /** Undefined unless `cluster.home` is a list. */
   private readonly movingHome: MovingHome | undefined = undefined;
 
@@ -115,7 +117,8 @@ export class ClusterNode implements Cluster {
       absences.leaseChanged();
     };
     host.authenticator.extension = (token) => this.credentials.identify(token);
-    host.pushes.router = new RemotePushes(host, this.router, this.services.calls, senders);
+    this.pauses = new Pauses(core, options.grace);
+    host.pushes.router = new RemotePushes(host, this.router, this.services.calls, senders, this.pauses);
     this.recordings = new RemoteRecorder(host, this.router, this.services.calls, {
       lease: options.lease,
       maxLinkDelay: options.maxLinkDelay,
@@ -178,6 +181,7 @@ export class ClusterNode implements Cluster {
     this.router.open(this.host.homes().text);
     this.movingHome?.onTimer();
     this.stranded.onTimer();
+    this.pauses.onTimer();
     this.recordings.onTimer();
     this.commandKeys.openIfNeeded();
   }
@@ -204,6 +208,7 @@ export class ClusterNode implements Cluster {
   close(): Promise<void> {
     this.movingHome?.stop();
     this.stranded.stop();
+    this.pauses.stop();
     this.recordings.close();
     this.commandKeys.close();
     this.services.calls.close();

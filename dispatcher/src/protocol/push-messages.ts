@@ -50,7 +50,7 @@ export class PushMessages {
   constructor(
     private readonly core: Core,
     private readonly registry: Registry,
-    pushes: Pushes,
+    private readonly pushes: Pushes,
     private readonly isQueue: (code: number) => boolean,
   ) {
     this.waiting = new WaitingPushes(core, pushes);
@@ -68,7 +68,7 @@ export class PushMessages {
       this.admit(peer, code);
       const fields = peer.session.decode(payload.push, batch, at);
       if (fields === undefined) throw new TrunklineError('REQUEST_INVALID', 'the push cannot be decoded');
-      const deadline = this.core.now() + Math.min(MAX_DELAY, fields.timeoutMs);
+      const deadline = this.pushes.deadlineOf(Math.min(MAX_DELAY, fields.timeoutMs));
       this.waiting.deliver(peer, { code, event: this.eventOf(peer, code, fields), deadline, answer });
     } catch (error) {
       if (!(error instanceof TrunklineError)) throw error;

@@ -7,6 +7,7 @@ import { EVICT_TO, takesPosts } from '../streams/pushed.js';
 import type { Recorder } from '../streams/recorder.js';
 import type { Registry } from '../streams/registry.js';
 import type { Service } from '../streams/services.js';
+import { reportLoss } from '../streams/status/continuity.js';
 import type { Stream } from '../streams/stream.js';
 import type { ProviderMessages } from './provider-messages.js';
 import { AwaitedOutcomes, RecordedPosts } from './recorded-posts.js';
@@ -39,6 +40,8 @@ export type PushOutcome = Receipt | TrunklineError | 'unowned';
 export interface PushRouter {
   /** Whether a post waits for the answer of another node. */
   readonly isBusy?: boolean;
+  /** The earliest time at which an event that is read now may have reached this node. */
+  readonly arrivedAt: number;
   /** Resolves with the outcome of each event after at most `timeout` ms. The events of one stream keep their order. */
   push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]>;
   /** Makes one attempt for the events of one stream, and waits for its outcomes until the time `deadline`. */
@@ -112,8 +115,13 @@ export class Pushes {
     private readonly recorder: Recorder,
   ) {}
 
+  /** Returns the deadline of an event that has just been read. */
+  deadlineOf(timeout: number): number {
+    return (this.router?.arrivedAt ?? this.core.now()) + timeout;
+  }
+
   isRecorded(code: number): boolean {
-    return this.registry.service(code)?.definition.record !== undefined;
+    return this.registry.recordOf(code) !== undefined;
   }
 
   /** Takes consecutive events. Those of a recorded service are delivered and answered after their commit. */
@@ -123,11 +131,12 @@ export class Pushes {
     for (const [index, event] of events.entries()) {
       const refusal = this.admit(code, event, (stream, message, backlog) => {
         backlog.bytes += message.length;
-        const post = backlog.recorded.add(deadline, (error) => {
+        const finish = (error: TrunklineError | undefined) => {
           backlog.consume(message.length);
           outcomes.set(index, error ?? this.deliverRecorded(code, event, backlog));
-        });
-        this.recorder.post(stream, stream.service.definition.record!, message, post);
+        };
+        const post = backlog.recorded.add(deadline, finish, this.skip.bind(this, code, event.params));
+        this.recorder.post(stream, this.registry.recordOf(code)!, message, post);
         stream.closeIfUnused();
       });
       if (refusal !== undefined) outcomes.set(index, refusal);
@@ -144,6 +153,12 @@ export class Pushes {
     }
     const outcome = this.accept(code, event);
     return outcome === 'unowned' || outcome instanceof TrunklineError ? ONLY_RECORDED : outcome;
+  }
+
+  /** Reports a gap in the place of an event that the recording may have. A stream that has moved has one already. */
+  private skip(code: number, params: string): void {
+    const stream = this.registry.find(code, params);
+    if (stream?.isPushed) reportLoss(stream, 0);
   }
 
   /** Delivers an event without recording it. */

@@ -6,7 +6,7 @@ import type { PushOutcome, Receipt } from './pushes.js';
 
 interface PendingEvent {
   state: 'storing' | 'stored' | 'refused';
-  /** Undefined once the event is refused, which releases it although earlier ones still wait. */
+  /** Called in the event's turn. A refusal replaces it, which releases the event although earlier ones still wait. */
   finish: ((error: TrunklineError | undefined) => void) | undefined;
 }
 
@@ -23,16 +23,19 @@ const unconfirmed = ({ code, message }: Pick<PublishRefusal, 'code' | 'message'>
 export class RecordedPosts {
   private readonly pending = new Fifo<PendingEvent>();
 
-  /** @param finish Called in order if the event is stored, and otherwise at once with an error. */
-  add(deadline: number, finish: (error: TrunklineError | undefined) => void): RecordedPost {
+  /**
+   * @param finish Called in order if the event is stored, and otherwise at once with an error.
+   * @param skip Called in order after such an error, if the event may have been stored nevertheless.
+   */
+  add(deadline: number, finish: (error: TrunklineError | undefined) => void, skip: () => void): RecordedPost {
     const event: PendingEvent = { state: 'storing', finish };
     this.pending.push(event);
-    const settle = (refusal?: PublishRefusal) => {
+    const settle = (refusal?: PublishRefusal, mayBeStored = false) => {
       if (event.state !== 'storing') return;
       event.state = refusal === undefined ? 'stored' : 'refused';
       if (refusal !== undefined) {
         event.finish!(isUncertain(refusal) ? unconfirmed(refusal) : failure(refusal));
-        event.finish = undefined;
+        event.finish = mayBeStored ? skip : undefined;
       }
       while ((this.pending.peek()?.state ?? 'storing') !== 'storing') this.pending.shift()!.finish?.(undefined);
     };

@@ -18,7 +18,7 @@ type StreamName = Pick<Stream, 'code' | 'params'>;
 /** Maximum number of streams whose writer is remembered. Once one is forgotten, every unknown stream counts as a loss. */
 export const MAX_STREAMS = 100_000;
 
-const Kind = { LOSS: 0, START: 1, WRITER: 2 } as const;
+const Kind = { LOSS: 0, START: 1, WRITER: 2, POST: 3 } as const;
 
 /** Has 53 bits, because two streams with one ID would take each other's responses for a change of writer. */
 const idOf = ({ code, params }: StreamName): number =>
@@ -35,6 +35,16 @@ export const startMarker = (stream: StreamName, node: string): Uint8Array => str
 
 /** Precedes each batch of a stream in a cluster. It is a loss if another node has written the previous batch. */
 export const writerMarker = (stream: StreamName, node: string): Uint8Array => streamMarker(Kind.WRITER, stream, node);
+
+/** Precedes a posted event in a cluster, and numbers it like the message of a publisher, so that it is stored once. */
+export const postMarker = (code: number, publisher: string, number: number): Uint8Array =>
+  singleMessage({ type: Type.GAP, code, line: Kind.POST, sequence: number }, keyBytes(publisher));
+
+/** Returns the fields of a `postMarker`, or undefined for any other message. */
+export function postNumberOf(message: Uint8Array | undefined): { publisher: string; number: number } | undefined {
+  if (message === undefined || !isMarker(message) || readU32(message, OFFSET.line) !== Kind.POST) return undefined;
+  return { publisher: paramsKey(message.subarray(bodyStart(message, 0))), number: readU53(message, OFFSET.sequence) };
+}
 
 export const isMarker = (message: Uint8Array): boolean => message[OFFSET.type] === Type.GAP;
 
@@ -53,6 +63,7 @@ export class RecordingWriters {
     const { writers } = this;
     const kind = readU32(marker, OFFSET.line);
     if (kind === Kind.LOSS) return 'loss';
+    if (kind === Kind.POST) return 'continuation';
     const id = readU53(marker, OFFSET.sequence);
     const [previous, writer] = [writers.get(id), paramsKey(marker.subarray(bodyStart(marker, 0)))];
     writers.set(id, writer);

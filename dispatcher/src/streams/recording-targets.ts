@@ -1,7 +1,7 @@
 import { type Destination, lackMemory, type MemoryBudget } from '../memory/budget.js';
 import type { Confirm, PublishRefusal, Queue, QueueName, Queues } from '../queues/index.js';
 import type { RecordDefinition, ServiceDefinition } from '../routing/service.js';
-import { isMarker, RecordingWriters } from './recording-markers.js';
+import { isMarker, postNumberOf, RecordingWriters } from './recording-markers.js';
 
 /** Called with the destination queues of a response. Returns false if the response must not be published. */
 type Admits = (queues: readonly Destination[]) => boolean;
@@ -140,7 +140,13 @@ export class RecordingTargets {
       } else if (exchange !== undefined && exchanges !== undefined)
         exchanges.publishTo(exchange, message, numbered(confirm, index), admits, refusedBy);
       else if (queue === undefined) confirm.refused(index, 1, missingTarget(record));
-      else if (admits(queues)) queue.publishBuffer.append(message, 0, message.length, 1, index, confirm);
+      else if (admits(queues)) {
+        const { publishBuffer: buffer } = queue;
+        const { publisher, number = index } = postNumberOf(messages[index - 1]) ?? {};
+        if (publisher === undefined) buffer.append(message, 0, message.length, 1, index, confirm);
+        else
+          buffer.publish(buffer.publisher(publisher), message, 0, message.length, 1, number, numbered(confirm, index));
+      }
     }
   }
 }

@@ -2,6 +2,7 @@ import { isObject } from '../../options/json.js';
 import { isClaims } from '../../sources/election.js';
 import type { Lease } from '../ports.js';
 import { isReplicaStatus } from '../queues/replica.js';
+import { isRecordedRanges } from './recorded-codes.js';
 
 /** Validators for the fields of a lease. */
 const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
@@ -20,6 +21,7 @@ const fields: Readonly<Record<keyof Lease, (value: unknown) => boolean>> = {
   key: isText,
   table: isText,
   access: isText,
+  recorded: optional(isRecordedRanges),
   terms: optional(isTerms),
   version: isText,
   commit: optional(isText),

@@ -17,6 +17,7 @@ export type SelfDescription = Pick<
   | 'merged'
   | 'table'
   | 'access'
+  | 'recorded'
   | 'terms'
   | 'version'
   | 'commit'

@@ -25,10 +25,12 @@ import type { Stream } from '../../streams/stream.js';
 import type { ClusterHost } from '../cluster-node.js';
 import { spans } from '../membership/owner-table.js';
 import type { ClusterOptions, Lease, RecordingBarrier } from '../ports.js';
+import { UnreceivedCallError } from '../rpc/node-call-client.js';
 import type { NodeCalls } from '../rpc/node-calls.js';
 import { unavailableError } from '../rpc/node-session.js';
 import type { StreamRouter, UnstoredRecordings } from '../streams/stream-router.js';
 import type { LogPosts } from './log-posts.js';
+import { PostNumbers } from './post-numbers.js';
 import { type BacklogEvents, messagesOf, type RecordedBatch, RecordingBacklog } from './recording-backlog.js';
 import { RecordingCatchUp } from './recording-catch-up.js';
 import { RecordingOrder } from './recording-order.js';
@@ -95,6 +97,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   private readonly lease: number;
   private readonly logPosts: LogPosts;
   private readonly unstored: UnstoredPosts;
+  private readonly numbers: PostNumbers;
+  /** The batches that a home may have stored without confirming them. */
+  private readonly unanswered = new WeakSet<RecordedBatch>();
   private readonly timer = new Timer(this);
 
   constructor(
@@ -106,6 +111,7 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     this.lease = lease;
     this.logPosts = logPosts;
     this.unstored = new UnstoredPosts(host.core, maxLinkDelay);
+    this.numbers = new PostNumbers(host.core.context.random);
     this.catchUp = new RecordingCatchUp(host, router);
     calls.serve('record', (bytes) => this.storeForNode(bytes));
   }
@@ -185,13 +191,14 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
       return;
     }
     let isSettled = false;
-    const settle = (refusal?: PublishRefusal) => {
+    const settle: RecordedPost['settle'] = (refusal, mayBeStored) => {
       if (!isSettled) this.unstored.remove(code, message.length, refusal === undefined);
       isSettled = true;
-      post.settle(refusal);
+      post.settle(refusal, mayBeStored);
     };
     this.unstored.add(code, message.length);
-    this.add({ ...this.newBatch(code, record, [message]), params, post: { deadline: post.deadline, settle } });
+    const writer = this.numbers.next(code, record);
+    this.add({ ...this.newBatch(code, record, [message]), params, writer, post: { deadline: post.deadline, settle } });
   }
 
   /** Names the far end of the link that a backlog waits for. Posts that wait for an absent home or a handover have none. */
@@ -242,8 +249,9 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     if (backlog.isFull) this.recordingsChanged();
   }
 
-  private giveUp({ code, messages, isMarker, post }: RecordedBatch, reason: LossReason): void {
-    if (post !== undefined) post.settle(asRefusal(reason));
+  private giveUp(batch: RecordedBatch, reason: LossReason): void {
+    const { code, messages, isMarker, post } = batch;
+    if (post !== undefined) post.settle(asRefusal(reason), this.unanswered.has(batch));
     else if (!isMarker) this.host.recorder.lost(code, messages.length, reason);
   }
 
@@ -262,22 +270,27 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     const messages = batches.flatMap(messagesOf);
     const home = this.homeOf(record);
     let refusals: Refusals | undefined;
+    const noAnswer = () => {
+      for (const batch of batches) this.unanswered.add(batch);
+      return false;
+    };
     try {
       const isPushed = batches.every(({ post }) => post !== undefined);
       refusals = await (home === undefined
         ? this.storeHere(code, { record, messages, isPushed })
         : this.storeAt(home, code, messages));
     } catch (error) {
-      if ((error as TrunklineError).code === 'DISCONNECTED') return false;
+      if (error instanceof UnreceivedCallError) return false;
+      if ((error as TrunklineError).code === 'DISCONNECTED') return noAnswer();
       for (const batch of batches) this.giveUp(batch, error as TrunklineError);
       return true;
     }
-    if (refusals === undefined) return false;
+    if (refusals === undefined) return noAnswer();
     const refused = new Map(refusals);
     let index = 0;
-    for (const { post, messages, writer } of batches) {
-      post?.settle(refused.get(index));
-      index += messages.length + (writer === undefined ? 0 : 1);
+    for (const batch of batches) {
+      index += messagesOf(batch).length;
+      batch.post?.settle(refused.get(index - 1), this.unanswered.has(batch));
     }
     return true;
   }
@@ -313,7 +326,8 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
   private async storeForNode(bytes: Uint8Array): Promise<Uint8Array> {
     const { registry, core } = this.host;
     const code = readU32(bytes, OFFSET.code);
-    const { record, push = false } = registry.service(code)?.definition ?? {};
+    const record = registry.recordOf(code);
+    const push = registry.service(code)?.definition.push ?? false;
     if (record === undefined)
       throw new TrunklineError('UNKNOWN_SERVICE', `the home node does not record service ${code}`);
     if (!hasGoodHeaders(bytes, bytes.length)) throw new TrunklineError('BATCH_INVALID');
@@ -355,8 +369,8 @@ export class RemoteRecorder implements RemoteRecording, UnstoredRecordings, Time
     if ([...router.membership.nodes.others()].some((other) => other.node !== node && other.node < router.self)) return;
     const message = `responses may have been missed because node ${node} was lost without a handover`;
     for (const { definition } of host.registry.allServices()) {
-      const { record, from, to } = definition;
-      if (record === undefined) continue;
+      const { from, to } = definition;
+      if ((definition.record ?? host.registry.recordOf(from)) === undefined) continue;
       const wasServed = spans(codes, from) || codes.some((code) => code >= from && code <= to);
       if (wasServed || barriers.length > 0) host.recorder.suspectLoss(from, { code: 'DISCONNECTED', message });
     }

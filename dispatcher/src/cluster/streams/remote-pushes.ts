@@ -21,6 +21,7 @@ import type { ClusterHost } from '../cluster-node.js';
 import type { LinkSenders } from '../rpc/link-senders.js';
 import { UnreceivedCallError } from '../rpc/node-call-client.js';
 import type { CallKind, NodeCalls } from '../rpc/node-calls.js';
+import type { Pauses } from './pauses.js';
 import type { StreamRouter } from './stream-router.js';
 
 type Answer = Receipt | 'unowned' | { readonly code: string; readonly message: string; readonly retryable: boolean };
@@ -35,6 +36,13 @@ interface Attempt {
 const callKindOf = (perUser: PushedEvent['perUser']) => (perUser ? 'pushPerUser' : 'push');
 
 const isDisconnection = (outcome: PushOutcome) => outcome instanceof TrunklineError && outcome.code === 'DISCONNECTED';
+
+const wasPaused = (node: string): TrunklineError =>
+  new TrunklineError(
+    'NOT_PROVIDED',
+    `node ${node} was paused, and the event may have waited there beyond its timeout, so it was not delivered: retry`,
+    { retryable: true },
+  );
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -55,6 +63,7 @@ export class RemotePushes implements PushRouter {
     private readonly router: StreamRouter,
     private readonly calls: NodeCalls,
     private readonly senders: LinkSenders,
+    private readonly pauses: Pauses,
   ) {
     for (const perUser of [undefined, true] as const)
       calls.serve(callKindOf(perUser), async (request) =>
@@ -64,6 +73,10 @@ export class RemotePushes implements PushRouter {
 
   get isBusy(): boolean {
     return this.awaitedCalls > 0;
+  }
+
+  get arrivedAt(): number {
+    return this.pauses.arrivedAt;
   }
 
   async push(code: number, events: readonly PushedEvent[], timeout: number): Promise<PushOutcome[]> {
@@ -182,6 +195,7 @@ export class RemotePushes implements PushRouter {
     events: readonly PushedEvent[],
     deadline: number,
   ): Promise<PushOutcome[]> {
+    if (this.pauses.hasMissed(deadline)) return Array(events.length).fill(wasPaused(this.router.self));
     if (node === this.router.self) return this.accept(code, events, deadline);
     if (this.router.routeTo(node) === undefined || this.host.core.now() >= deadline) return events.map(() => 'unowned');
     const { perUser } = events[0]!;
@@ -242,7 +256,7 @@ export class RemotePushes implements PushRouter {
   }
 
   private async receive(request: Uint8Array, perUser: PushedEvent['perUser']): Promise<Answer[]> {
-    const { registry, core } = this.host;
+    const { registry } = this.host;
     const code = readU32(request, 0);
     if (!registry.service(code)?.definition.push) {
       const { message } = notPushed(code, ` on node ${this.router.self}, which owns the stream`);
@@ -255,7 +269,10 @@ export class RemotePushes implements PushRouter {
       at = start + readU32(request, start);
       events.push({ params, message: request.subarray(start, at), perUser });
     }
-    const outcomes = await this.accept(code, events, core.now() + readU32(request, 4));
+    const deadline = this.pauses.arrivedAt + readU32(request, 4);
+    // A node that still waits for the answer offers the events again.
+    if (this.pauses.hasMissed(deadline)) return events.map(() => 'unowned');
+    const outcomes = await this.accept(code, events, deadline);
     return outcomes.map((outcome) =>
       outcome instanceof TrunklineError
         ? { code: outcome.code, message: outcome.message, retryable: outcome.retryable }

@@ -109,7 +109,7 @@ export class Post {
     const { events, sequences } = this;
     const { code } = this.target;
     const { core, pushes } = this.dispatcher;
-    const deadline = core.now() + timeout;
+    const deadline = pushes.deadlineOf(timeout);
     while (sequences.length < events.length) {
       if (sequences.length > 0) await nextTurn();
       // A reload may not have reached the streams yet.

@@ -23,6 +23,7 @@ test('posts that wait for NATS keep their order, and one that has timed out is n
     { self: 'a', ownerOf: () => 'a', membership } as never,
     { serve() {} } as never,
     {} as never,
+    { hasMissed: () => false } as never,
   );
   const posts: Promise<unknown>[] = [];
   for (const value of [1, 2, 3, 4, 5]) {
@@ -50,6 +51,7 @@ test('held posts follow each other without a round trip once the owner takes eve
     { self: 'b', ownerOf: () => 'a', routeTo: () => ({}) } as never,
     { serve() {}, callInTurn } as never,
     { refusal() {} } as never,
+    { hasMissed: () => false } as never,
   );
   const waits: number[] = [];
   for (; time < 4500; time += 10) {
