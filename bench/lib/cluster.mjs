@@ -1,8 +1,9 @@
 import { mkdtempSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect } from '@trunkline/subscriber';
 import trunkline from '../systems/trunkline.mjs';
+import { checkout } from './builds.mjs';
 import { findNats } from './peer-programs.mjs';
 import { freePort, scratch, startServer } from './processes.mjs';
 
@@ -50,6 +51,8 @@ export async function startCluster(count, { direct, start = trunkline.start }) {
 }
 
 async function joined(url, count) {
+  // An SDK refuses a dispatcher of an earlier major version.
+  const { connect } = createRequire(join(checkout(), 'package.json'))('@trunkline/subscriber');
   const client = await connect(url);
   try {
     for (const limit = Date.now() + JOIN_MS; Date.now() < limit; await pause(100)) {
