@@ -207,12 +207,13 @@ export class Checker implements Tap {
     else this.fail('known', `attempt ${id} has failed with ${attempt.result}`);
   }
 
-  /** Whether an attempt that has not run repeats one that has run at another node, and one of the two nodes has stopped. */
+  /** Whether an attempt that has not run shares its key with one at another node, and one of the two nodes has stopped. */
   private repeatsAcrossStop(attempt: Attempt): boolean {
     const own = attempt.arrivals.at(-1)?.dispatcher;
     if (own === undefined || attempt.dispatch !== undefined) return false;
-    return attempt.order.attempts.some(({ dispatch }) => {
-      const other = dispatch?.dispatcher ?? own;
+    return attempt.order.attempts.some(({ dispatch, arrivals }) => {
+      // The other attempt may hold the key's claim without having started, and can start after this node has stopped.
+      const other = (dispatch ?? arrivals.at(-1))?.dispatcher ?? own;
       return other !== own && (this.stoppedNodes.has(other) || this.stoppedNodes.has(own));
     });
   }
