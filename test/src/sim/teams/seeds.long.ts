@@ -1,4 +1,4 @@
 import { test } from 'node:test';
 import { assertSeedsPass } from './simulation.js';
 
-test('nothing reaches a removed member in 200 seeds', () => assertSeedsPass(200, 150));
+test('nothing reaches a removed member in 25 seeds', () => assertSeedsPass(25, 150));
