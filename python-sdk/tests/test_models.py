@@ -69,7 +69,7 @@ def received(body):
 
 
 def call(function, params):
-    return Handler(range(1, 2), function, raw=False).bind(Request(1, encode_params(params)))()
+    return Handler(range(1, 2), function, raw=False).bind(Request(1, encode_params(params)))[0]()
 
 
 @in_loop

@@ -247,7 +247,7 @@ def test_the_user_that_the_dispatcher_adds_need_not_be_declared():
 
     def bound(hint, *, is_per_user=True, **params):
         request = Request(1, encode_params({**params, "user": "ada"}))
-        return handler_with(value=hint).bind(request, is_per_user=is_per_user)()
+        return handler_with(value=hint).bind(request, is_per_user=is_per_user)[0]()
 
     assert [bound(User, name="a"), bound(User | Own, name="a")] == [User("a"), User("a")]
     assert bound(User | Own, folder="a") == Own("ada", "a")

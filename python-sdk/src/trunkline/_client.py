@@ -12,10 +12,12 @@ from ._connection import Connection, ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage, check_handler
 from ._deliveries import ConsumeOptions, Deliveries
 from ._errors import TrunklineError, check_keywords, check_listener, check_timeout, log, timed_out, warn_once
-from ._handlers import Handler
+from ._handlers import DEFAULT_RERUN, Handler, QueryOptions, query_options
+from ._invalidating import Invalidator, report_failure
 from ._listeners import Listeners
 from ._messages import Message, Publication
 from ._owner import Owner
+from ._provided_table import KeyOf
 from ._providing import Provider, code_range
 from ._publishing import DEFAULT_TIMEOUT, Publisher, PublishOptions, encode_publication
 from ._pushing import PUSH_TIMEOUT, Push, Pusher, PushOptions, PushResult
@@ -51,6 +53,7 @@ class Router:
         self.provider = Provider(options)
         self.publisher = Publisher()
         self.pusher = Pusher()
+        self.invalidator = Invalidator()
         self.closed = asyncio.Event()
         self.failure: TrunklineError | None = None
 
@@ -64,6 +67,7 @@ class Router:
 
     def on_open(self, session: Session) -> None:
         self._set_state("connected", None)
+        self.invalidator.on_open(session)
         self.provider.on_open(session)
         self.requests.on_open(session)
         self.publisher.on_open(session)
@@ -79,6 +83,7 @@ class Router:
         self.provider.on_lost()
         self.publisher.on_lost()
         self.pusher.on_lost(reason)
+        self.invalidator.on_lost()
         self.requests.on_lost(reason.message or reason.code)
 
     def on_failed(self, reason: TrunklineError) -> None:
@@ -102,12 +107,17 @@ class Router:
             reason = failure or TrunklineError._of_call("CLOSED", "the client was closed")
             self.publisher.close(reason)
             self.pusher.close(reason)
+            self.invalidator.close()
 
     def on_message(self, item: Frame | Run) -> None:
         if isinstance(item, Run):
             self.requests.on_run(item)
         elif item.type in (Type.REQUEST, Type.PROBE, Type.CANCEL):
             self.provider.on_frame(item)
+        elif item.type in (Type.OUTDATED, Type.FLUSH):
+            self.provider.on_query_frame(item)
+        elif item.type == Type.INVALIDATED:
+            self.invalidator.on_invalidated(item)
         elif item.type == Type.WITHDRAW and self.provider.stopping is not None:
             self.provider.stopping.on_report(item)
         elif item.type == Type.SYNC and self.requests.session is not None:
@@ -276,10 +286,41 @@ class Client:
         """
         return self._registrar(code_range(code), raw=raw, takes_table=True)
 
-    def _registrar(self, codes: range, *, raw: bool, takes_table: bool) -> Callable[[Function], Function]:
+    def provide_query(
+        self,
+        code: int | range,
+        *,
+        key: KeyOf = None,
+        rerun: float | None = DEFAULT_RERUN,
+        raw: bool = False,
+    ) -> Callable[[Function], Function]:
+        """Like `provide`, for a function that returns a value, or with `key`, all rows of a table.
+
+        It runs for the first subscriber, after each `invalidate`, and within `rerun` seconds of its last run, unless
+        that is `None`. Only the differences are sent. After an exception or 20 seconds, the stream is stale and the
+        function is called again with backoff. Refusals work as for `provide_table`.
+        """
+        return self._registrar(code_range(code), raw=raw, takes_table=False, query=query_options(key, rerun))
+
+    async def invalidate(self, code: int, params: object = None) -> bool:
+        """Announces a change, so that a service's queries run again, its cache is cleared and its source polls.
+
+        Call it after the commit. A request is spared only if it has another value for one of the given `params`.
+        Returns whether every dispatcher has confirmed. A failure is logged instead of raised. After a second without
+        a confirmation, the call returns `False`, and the client keeps trying until it closes.
+        """
+        self._owner.check()
+        if self._router.closed.is_set():
+            report_failure(code, "the client was closed")
+            return False
+        return await self._router.invalidator.invalidate(code, params)
+
+    def _registrar(
+        self, codes: range, *, raw: bool, takes_table: bool, query: QueryOptions | None = None
+    ) -> Callable[[Function], Function]:
         def register(function: Function) -> Function:
             self._check_open()
-            self._router.provider.register(Handler(codes, function, raw=raw, takes_table=takes_table))
+            self._router.provider.register(Handler(codes, function, raw=raw, takes_table=takes_table, query=query))
             return function
 
         return register
@@ -400,6 +441,7 @@ async def command(
 
     A retryable error means that the command has not started, and OUTCOME_UNKNOWN that it may have, as when `timeout`
     seconds pass after it was sent. It may also run after a cancellation. `execution` is its key, by default a UUID.
+    After the answer, the call waits up to 2 seconds until the client's open queries show the command's effect.
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.connect: use trunkline.sync.command for a blocking one"

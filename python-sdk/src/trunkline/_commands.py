@@ -53,6 +53,10 @@ class Command(Reader):
         except TimeoutError:
             cause = connection_problem() if self.table.session is None else self._delay
             self.finish(timed_out(f"no answer within {timeout} s: {cause}"), cancel=True)
+        else:
+            # A command that has failed may have written too, unless it has not started.
+            if not (isinstance(self._outcome, TrunklineError) and self._outcome.retryable):
+                await self.table.flushes.wait(self.table.session)
         finally:
             self.close()
         return self.result()

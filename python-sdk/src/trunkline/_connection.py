@@ -34,6 +34,7 @@ from ._zmtp import open_zmtp
 FEATURES = (
     "notice known verbs recall handback position keys source flow ids timestamp renew sync again answers tables calls"
     " load detach move leave echo stop commands permanent push declared skip overdue late identity authorize"
+    " queries"
 )
 
 # Times in seconds.

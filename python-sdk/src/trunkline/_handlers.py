@@ -2,12 +2,14 @@
 
 import functools
 import inspect
+import math
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Annotated, Any, get_origin
 
 from . import _pydantic
 from ._annotations import bound_keywords, parameter_types, signature_of
-from ._errors import TrunklineError, check_callable, invalid_param, is_async, read_flag, warn_once
+from ._errors import TrunklineError, check_callable, check_seconds, invalid_param, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
 from ._models import (
@@ -22,6 +24,23 @@ from ._models import (
 )
 from ._undeclared import UndeclaredFields
 
+# Default and least interval of a query's safety rerun, in seconds.
+DEFAULT_RERUN = 30
+MIN_RERUN = 0.1
+
+
+@dataclass
+class QueryOptions:
+    # Returns the key of a row. Without it, the query serves a value.
+    key: Callable[[Any], Any] | None
+    rerun: float
+
+
+def query_options(key: Callable[[Any], Any] | None, rerun: float | None) -> QueryOptions:
+    if key is not None:
+        check_callable("key", key, plain=True)
+    return QueryOptions(key, math.inf if rerun in (None, math.inf) else check_seconds("rerun", rerun, MIN_RERUN))
+
 
 class Handler:
     def __init__(
@@ -31,18 +50,24 @@ class Handler:
         *,
         raw: bool,
         takes_table: bool = False,
+        query: QueryOptions | None = None,
     ) -> None:
         check_callable("the handler", function)
+        if query and (
+            inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not query.key)
+        ):
+            raise TrunklineError("OPTION_INVALID", "a query must return its rows or value instead of yielding them")
+        self.query = query
         self.codes = codes
         self.takes_table = takes_table
         self.is_async = is_async(function)
         # Whether each run ends with an answer (PROTOCOL.md §32.1).
         self.answers_calls = not (
-            takes_table or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+            takes_table or query or inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
         )
         # When a call that stopped late was last logged, by log level.
         self.logged_at: dict[int, float] = {}
-        self.undeclared = UndeclaredFields(function)
+        self.undeclared = UndeclaredFields(function, returns_rows=query is not None)
         self._function = function
         self._raw = read_flag("raw", raw)
         signature = signature_of(function, follow_wrapped=not raw)
@@ -87,10 +112,10 @@ class Handler:
         takes_any = any(each.kind == inspect.Parameter.VAR_KEYWORD for each in free)
         self._takes_user = takes_any or "user" in named or "user" in (self._model_fields or ())
 
-    def bind(self, request: Request, *, is_per_user: bool = False) -> Callable[..., object]:
-        """Returns the call for a request. Raises PARAMS_INVALID if the params do not fit the signature."""
+    def bind(self, request: Request, *, is_per_user: bool = False) -> tuple[Callable[..., object], object]:
+        """Returns the call for a request, and its parsed params. Raises PARAMS_INVALID if they do not fit."""
         if self._raw:
-            return lambda *table: self._function(*table, request)
+            return (lambda *table: self._function(*table, request)), None
         params = request.params if request.params_bytes else {}
         if not isinstance(params, dict):
             raise TrunklineError("PARAMS_INVALID", "the params must be a JSON object")
@@ -98,7 +123,7 @@ class Handler:
             params = _without_user(params)
         if self._model is not None and self._is_whole_model(self._model, params):
             model = self._to_model(self._model, params, is_per_user=is_per_user)
-            return functools.partial(self._function, **{self._model: model})
+            return functools.partial(self._function, **{self._model: model}), model
         params = {self._aliases.get(name, name): value for name, value in params.items()}
         if reserved := self._reserved.intersection(params):
             raise TrunklineError("PARAMS_INVALID", f"got an unexpected keyword argument {min(reserved)!r}")
@@ -110,7 +135,9 @@ class Handler:
         arguments = {name: self._check(name, value) for name, value in params.items()}
         for name in self._converted.intersection(params):
             self.undeclared.check_param(name, self._hints[name], params[name])
-        return functools.partial(self._function, **defaults, **arguments)
+        arguments |= defaults
+        aliased = {alias: arguments[name] for alias, name in self._aliases.items() if name in arguments}
+        return functools.partial(self._function, **arguments), arguments | aliased
 
     def _default_of(self, name: str) -> object:
         if self._fields[name].is_required():

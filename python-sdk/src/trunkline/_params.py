@@ -25,6 +25,19 @@ def encode_params(params: object) -> bytes:
         raise TrunklineError._of_call("PARAMS_INVALID", f"the params cannot be encoded: {error}") from None
 
 
+def encode_stated_params(params: object, given: bytes = b"") -> bytes:
+    """Like `encode_params`, but omits the fields that are `None`, unless the params in `given` have them."""
+    return encode_params(_without_omitted(decode_params(encode_params(params)), decode_params(given)))
+
+
+def _without_omitted(value: object, given: object) -> object:
+    if not isinstance(value, dict):
+        return value
+    stated = given if isinstance(given, dict) else {}
+    kept = [name for name, each in value.items() if each is not None or name in stated]
+    return {name: _without_omitted(value[name], stated.get(name)) for name in kept}
+
+
 def decode_params(params: bytes) -> Any:
     """Parses JSON params. Empty params yield `None`."""
     if not params:

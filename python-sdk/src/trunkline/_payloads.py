@@ -284,6 +284,20 @@ class Pushed(Payload):
 
 
 @dataclass
+class Invalidation(Payload):
+    params: bytes = b""
+    all: bool = False
+    id: int = 0
+    transformed: bool = False
+
+
+@dataclass
+class QueryRun(Payload):
+    micros: int = 0
+    safety: bool = False
+
+
+@dataclass
 class Renew(Payload):
     token: str = field(default="", repr=False)
 

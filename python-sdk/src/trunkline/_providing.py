@@ -11,6 +11,8 @@ from ._content import REMOVED
 from ._errors import MAX_U32, TrunklineError, check_integer, check_seconds, log
 from ._handlers import Handler
 from ._messages import traced_request
+from ._query_runs import RunLimit
+from ._query_upstream import QueryUpstream, TableQueryUpstream, ValueQueryUpstream
 from ._session import Session, decode
 from ._stopping import Stopping
 from ._table_upstream import TableUpstream
@@ -28,6 +30,8 @@ MAX_THREADS = 1024
 CLEANUP_TIMEOUT = 4
 # The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a run that may hang (§32.1).
 TABLE = DETACHED = 1
+# Flags of a REQUEST or PROBE.
+AUTHORIZER, CACHED = 8, 32
 
 
 def code_range(code: int | range) -> range:
@@ -40,6 +44,12 @@ def code_range(code: int | range) -> range:
 
 def _is_newer(generation: int, other: int) -> bool:
     return 0 < (generation - other) % 2**32 < 2**31
+
+
+def _kind_of(handler: Handler) -> type[Upstream]:
+    if handler.query is not None:
+        return ValueQueryUpstream if handler.query.key is None else TableQueryUpstream
+    return TableUpstream if handler.takes_table else Upstream
 
 
 class Provider:
@@ -58,6 +68,8 @@ class Provider:
         self._credit = asyncio.Event()
         self._threads = 0
         self._command_order = StartOrder()
+        self._query_runs = RunLimit()
+        self._authorizer_runs = RunLimit()
         self.stopping: Stopping | None = None
 
     # ---- Registration ----
@@ -155,13 +167,26 @@ class Provider:
         if frame.type == Type.CANCEL:
             return
         current = current or self._start(route, frame)
-        if current is not None and frame.type == Type.PROBE:
+        if isinstance(current, QueryUpstream) and frame.type == Type.PROBE:
+            # The reply accepts the request, so it must follow the declaration in the first step of the handler's task.
+            asyncio.get_running_loop().call_soon(current.answer, Type.PROBE_REPLY)
+        elif current is not None and frame.type == Type.PROBE:
             if not current.has_started and self.cleanups.is_delayed(current.request):
                 # The reply alone would make the stream live.
                 current.report_waiting()
             current.answer(Type.PROBE_REPLY)
         elif current is not None and current.is_accepted:
             current.send(Type.ACCEPTED)
+
+    def on_query_frame(self, frame: Frame) -> None:
+        """Handles OUTDATED and FLUSH."""
+        upstream = self._upstreams.get(frame.route.line)
+        if not isinstance(upstream, QueryUpstream) or upstream.route.generation != frame.route.generation:
+            return
+        if frame.type == Type.OUTDATED:
+            upstream.schedule.on_outdated(frame.route.sequence)
+        else:
+            upstream.schedule.on_flush(frame.route.sequence)
 
     def _start(self, route: Route, frame: Frame) -> Upstream | None:
         if route.line in self._ended and not _is_newer(route.generation, self._ended[route.line]):
@@ -172,8 +197,7 @@ class Provider:
         if (handler := self._find(route.code)) is None:
             self._not_provided(route._replace(sequence=NOT_STARTED) if request.execution else route)
             return None
-        kind = TableUpstream if handler.takes_table else Upstream
-        upstream = self._upstreams[route.line] = kind(
+        upstream = self._upstreams[route.line] = _kind_of(handler)(
             self,
             self._session,
             route,
@@ -183,6 +207,8 @@ class Provider:
         )
         upstream.is_per_user = request.declared.endswith(" per user")
         upstream.is_merged = bool(frame.flags & REMOVED)
+        upstream.is_cached = bool(frame.flags & CACHED)
+        upstream.is_authorizer = bool(frame.flags & AUTHORIZER)
         upstream.start(handler)
         return upstream
 
@@ -220,6 +246,10 @@ class Provider:
     async def wait_for_credit(self) -> None:
         self._credit.clear()
         await self._credit.wait()
+
+    def run_limit(self, *, is_authorizer: bool) -> RunLimit:
+        """Authorizers have their own limit, because subscriptions pause if a decision waits behind slow queries."""
+        return self._authorizer_runs if is_authorizer else self._query_runs
 
     def new_worker(self, *, in_order: bool) -> Worker:
         if self._threads >= MAX_THREADS:

@@ -12,6 +12,7 @@ from . import _payloads as payloads
 from ._content import SNAPSHOT
 from ._errors import MAX_U32, TrunklineError, log, timed_out, warn_once
 from ._flow import Backlog, FlowControl
+from ._flushes import Flushes
 from ._listeners import Listeners
 from ._owner import Owner
 from ._session import TIMED_TYPES, Session, decode
@@ -214,6 +215,7 @@ class RequestTable:
         self._lines: dict[int, Line] = {}
         self._last_id = 0
         self.flow = FlowControl()
+        self.flushes = Flushes()
         self.transit = Transit()
         self.is_closed = False
 
@@ -247,6 +249,7 @@ class RequestTable:
         if cancel and self.session is not None:
             self.session.send(Type.CANCEL, payloads.Cancel(reader.id), Route(reader.code))
         self.flow.forget(reader.backlog)
+        self.flushes.on_removed(reader.id)
 
     def _leave_line(self, reader: Reader) -> None:
         line, reader.line = reader.line, None
@@ -266,6 +269,7 @@ class RequestTable:
 
     def on_lost(self, reason: str) -> None:
         self.session = self.flow.session = None
+        self.flushes.on_lost()
         for reader in list(self._readers.values()):
             self._detach(reader, reason)
 
@@ -314,6 +318,11 @@ class RequestTable:
                     self._detach(paused, (decode(payloads.Status, frame) or payloads.Status()).reason)
                     if not paused.is_ended:
                         self._send(paused)
+            case Type.PARSED:
+                if (query := self._readers.get(frame.route.line)) is not None:
+                    self.flushes.on_declared(query.id, query.code)
+            case Type.FLUSHED:
+                self.flushes.on_flushed(frame.route.line, frame.route.sequence)
             case Type.DETACH:
                 # Each caller has its own request, so there is no sharing to stop (M-183).
                 pass

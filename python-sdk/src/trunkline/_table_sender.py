@@ -20,7 +20,7 @@ LIVE = payloads.Status("live")
 
 
 class TableSender:
-    """Any thread may change the rows. Only the event loop calls `run`, `flush` and `announce_load`."""
+    """Any thread may change the rows. Only the event loop calls `run`, `drain`, `flush` and `announce_load`."""
 
     def __init__(self, session: Session, route: Route, *, is_merged: bool) -> None:
         self.has_answered = False
@@ -106,8 +106,12 @@ class TableSender:
         """Sends the rows that had to wait, until it is cancelled."""
         while await self._changed.wait():
             self._changed.clear()
-            while self.flush():
-                await (asyncio.sleep(0) if self._session.credit > 0 else wait_for_credit())
+            await self.drain(wait_for_credit)
+
+    async def drain(self, wait_for_credit: Callable[[], Awaitable[None]]) -> None:
+        """Returns when no rows remain to be sent."""
+        while self.flush():
+            await (asyncio.sleep(0) if self._session.credit > 0 else wait_for_credit())
 
     def flush(self) -> bool:
         """Sends the reports and one turn of rows. Returns whether rows remain to be sent."""

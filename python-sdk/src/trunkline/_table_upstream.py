@@ -13,7 +13,7 @@ from ._provided_table import ProvidedTable
 from ._table_rows import TableTooLargeError
 from ._table_sender import TableSender
 from ._threads import Worker, call_anywhere, post
-from ._upstream import MAX_REASON, REFUSALS, Upstream
+from ._upstream import MAX_REASON, Upstream, is_refusal
 
 
 class _SetupError(TrunklineError):
@@ -65,10 +65,12 @@ class TableUpstream(Upstream):
             task.cancel()
         super().stop()
 
-    async def _run(self, call: Callable[..., object], worker: Worker | None) -> None:
+    def _require_table(self, method: str) -> None:
         if not self._is_table:
-            text = f'service {self.route.code} needs "keep": "lastPerKey" for provide_table'
-            raise _SetupError("OPTION_INVALID", text)
+            raise _SetupError("OPTION_INVALID", f'service {self.route.code} needs "keep": "lastPerKey" for {method}')
+
+    async def _run(self, call: Callable[..., object], worker: Worker | None) -> None:
+        self._require_table("provide_table")
         self.adopt(asyncio.create_task(self.sender.run(self._provider.wait_for_credit)))
         result = await call_anywhere(lambda: self._call_handler(call), worker)
         if isinstance(result, Generator | AsyncGenerator):
@@ -100,8 +102,7 @@ class TableUpstream(Upstream):
     def _fail(self, error: TrunklineError) -> None:
         if self.is_over:
             return
-        is_refusal = error.code in REFUSALS and not error.retryable
-        retryable = not is_refusal and not isinstance(self._failure, TableTooLargeError | _SetupError)
+        retryable = not is_refusal(error) and not isinstance(self._failure, TableTooLargeError | _SetupError)
         if retryable:
             # This declares the table, which makes the dispatcher retry without the option `retry`.
             self.report_outage(error.message or error.code)

@@ -49,6 +49,24 @@ def row_shapes(hint: Any, scope: dict[str, object]) -> ResponseShapes:
     return annotations.responses([member for each in rows for member in annotations.members(each)])
 
 
+def returned_row_shapes(hint: Any, scope: dict[str, object]) -> ResponseShapes:
+    """Returns the shapes of the rows of a query with a return type such as `list[Row]`."""
+    annotations = _Annotations(scope, is_param=False)
+    rows = [row for each in annotations.members(hint) if each is not types.NoneType for row in _row_types(each)]
+    return annotations.responses([member for each in rows for member in annotations.members(each)])
+
+
+def _row_types(hint: Any) -> list[Any]:
+    if _unresolved(hint):
+        return [hint]
+    origin, parts = get_origin(hint) or hint, get_args(hint)
+    if origin is tuple and parts:
+        return [each for each in parts if each is not ...]
+    if parts:
+        return [parts[-1 if isinstance(origin, type) and issubclass(origin, abc.Mapping) else 0]]
+    return [row for base in getattr(origin, "__orig_bases__", ()) for row in _row_types(base)] or [Any]
+
+
 def _body_of(hint: Any) -> Any:
     """Returns the type argument of a `Response` or a `ProvidedTable`."""
     return models.type_arguments(hint, {}).get(Body, Any) if isinstance(get_origin(hint) or hint, type) else Any

@@ -11,7 +11,7 @@ from ._errors import TrunklineError, check_flag
 from ._failures import describe
 from ._messages import Gap, Live, Response, SnapshotEnd, Stale
 from ._shapes import Misfit, Search, Shape
-from ._type_shapes import ResponseShapes, param_shape, response_shapes, row_shapes
+from ._type_shapes import ResponseShapes, param_shape, response_shapes, returned_row_shapes, row_shapes
 
 MAX_NAME = 64
 _TEXT = (str, bytes, bytearray, memoryview)
@@ -27,8 +27,9 @@ def check_strict_models(value: object) -> None:
 class UndeclaredFields:
     """The checks of one handler. Shapes are built on first use, when forward references can be resolved."""
 
-    def __init__(self, function: Callable[..., object]) -> None:
+    def __init__(self, function: Callable[..., object], *, returns_rows: bool = False) -> None:
         self._function = function
+        self._returns_rows = returns_rows
         self._params: dict[str, Shape] = {}
 
     def check_param(self, name: str, hint: Any, value: object) -> None:
@@ -60,6 +61,8 @@ class UndeclaredFields:
 
     @functools.cached_property
     def _rows(self) -> ResponseShapes:
+        if self._returns_rows:
+            return returned_row_shapes(return_type(self._function), scope_of(self._function))
         return row_shapes(table_type(self._function), scope_of(self._function))
 
 

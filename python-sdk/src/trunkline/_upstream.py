@@ -14,11 +14,12 @@ from ._errors import TrunklineError, check_integer, log, shorten, warn_once
 from ._failures import describe, is_cancellation, is_interrupt
 from ._handlers import Handler
 from ._messages import Gap, Live, Request, Response, SnapshotEnd, Stale
+from ._params import encode_stated_params
 from ._protobuf import Payload
 from ._requests import Turn
 from ._session import Session, size_of
 from ._threads import Worker, call_anywhere
-from ._wire import Route, Type, encode_message
+from ._wire import HEADER_BYTES, Route, Type, encode_message
 
 if TYPE_CHECKING:
     from ._providing import Provider
@@ -57,12 +58,16 @@ def _handler_failed(*, retryable: bool = False) -> TrunklineError:
     return TrunklineError("HANDLER_FAILED", "the provider's handler raised an exception", retryable=retryable)
 
 
+def is_refusal(error: TrunklineError) -> bool:
+    return error.code in REFUSALS and not error.retryable
+
+
 def _hidden(error: TrunklineError, *, is_call: bool) -> TrunklineError:
     """Replaces the error of a handler's own call, which concerns other services and hosts."""
     if error.code == "OUTCOME_UNKNOWN":
         return TrunklineError(error.code, "the command may or may not have run")
     # A stream is retried after HANDLER_FAILED.
-    if not is_call and error.code in REFUSALS and not error.retryable:
+    if not is_call and is_refusal(error):
         return TrunklineError("REFUSED", "the provider refused the request")
     return _handler_failed(retryable=error.retryable)
 
@@ -103,6 +108,9 @@ class Upstream:
         self.is_per_user = False
         # Whether the stream is a table that merges several providers.
         self.is_merged = False
+        # Whether the dispatcher caches the answer, and whether the stream is the decision of an authorizer.
+        self.is_cached = False
+        self.is_authorizer = False
         self.is_accepted = False
         self.is_over = False
         # Whether the next handler of the request does not wait for this one, which may hang or is a command.
@@ -134,7 +142,7 @@ class Upstream:
     @property
     def may_be_call(self) -> bool:
         """Whether the handler may be working on an answer. Only the dispatcher knows whether a caller waits for one."""
-        return not (self._is_table or self.handler.takes_table)
+        return not (self._is_table or self.handler.takes_table or self.handler.query)
 
     @property
     def is_cleaning(self) -> bool:
@@ -215,10 +223,12 @@ class Upstream:
         _commands.current.set(self.execution)
         _users.current.set(self.request if self.is_per_user else None)
         try:
-            call = self.handler.bind(self.request, is_per_user=self.is_per_user)
+            call, parsed = self.handler.bind(self.request, is_per_user=self.is_per_user)
+            self._report_parsed(parsed)
             if self.execution is None:
                 await self._provider.cleanups.wait_for_previous(self)
-            if self.handler.is_async:
+            # A query takes a thread for each run.
+            if self.handler.is_async or self.handler.query:
                 self.has_started = True
                 await self._run(call, None)
             else:
@@ -234,6 +244,20 @@ class Upstream:
                 # A loop that shuts down cancels the connection too, and the stream then moves to another provider.
                 await asyncio.sleep(0)
             self._on_error(error)
+
+    def _report_parsed(self, parsed: object) -> None:
+        """Lets an invalidation find a cached answer by the params that its handler has received (M-253)."""
+        if self.is_cached and (changed := self._changed_params(parsed)) is not None:
+            self.send(Type.PARSED, changed)
+
+    def _changed_params(self, parsed: object) -> payloads.Upstream | None:
+        try:
+            fields = payloads.Upstream(encode_stated_params(parsed, self.request.params_bytes))
+            self._session.check_size(HEADER_BYTES + len(fields.encode()))
+        except TrunklineError:
+            # An invalidation cannot name such values either.
+            return None
+        return None if fields.params in (b"", b"{}", self.request.params_bytes) else fields
 
     def _on_error(self, error: BaseException) -> None:
         code = self.route.code

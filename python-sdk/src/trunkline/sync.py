@@ -15,9 +15,12 @@ from ._connection import ConnectionState, ConnectOptions
 from ._consuming import DeliveredMessage, check_handler, check_result, log_failure, run_handlers
 from ._deliveries import ConsumeOptions, Deliveries, Delivery, extend_settlement, nack_settlement
 from ._errors import TrunklineError, check_timeout, is_async
+from ._handlers import DEFAULT_RERUN
+from ._invalidating import report_failure
 from ._iteration import Iteration
 from ._loop_thread import LoopStoppedError, LoopThread
 from ._messages import Event, Message
+from ._provided_table import KeyOf
 from ._publishing import DEFAULT_TIMEOUT, PublishOptions, check_messages
 from ._pushing import PUSH_TIMEOUT, Push, PushOptions, PushResult
 from ._queues import BlockingQueues as Queues
@@ -422,6 +425,36 @@ class Client:
         register = self._client.provide_table(code, raw=raw)
         return lambda function: self._loop.call(lambda: register(function))
 
+    def provide_query(
+        self,
+        code: int | range,
+        *,
+        key: KeyOf = None,
+        rerun: float | None = DEFAULT_RERUN,
+        raw: bool = False,
+    ) -> Callable[[_client.Function], _client.Function]:
+        """Like `provide`, for a function that returns a value, or with `key`, all rows of a table.
+
+        It runs for the first subscriber, after each `invalidate`, and within `rerun` seconds of its last run, unless
+        that is `None`. Only the differences are sent. After an exception or 20 seconds, the stream is stale and the
+        function is called again with backoff. Refusals work as for `provide_table`.
+        """
+        register = self._client.provide_query(code, key=key, rerun=rerun, raw=raw)
+        return lambda function: self._loop.call(lambda: register(function))
+
+    def invalidate(self, code: int, params: object = None) -> bool:
+        """Announces a change, so that a service's queries run again, its cache is cleared and its source polls.
+
+        Call it after the commit. A request is spared only if it has another value for one of the given `params`.
+        Returns whether every dispatcher has confirmed. A failure is logged instead of raised. After a second without
+        a confirmation, the call returns `False`, and the client keeps trying until it closes.
+        """
+        try:
+            return self._loop.wait(lambda: self._client.invalidate(code, params))
+        except LoopStoppedError as error:
+            report_failure(code, error)
+            return False
+
     def withdraw(self, code: int | range) -> None:
         """Removes the handler that was registered for `code`. Its streams move to another provider or become stale."""
         self._loop.call(lambda: self._client.withdraw(code))
@@ -517,6 +550,7 @@ def command(
 
     A retryable error means that the command has not started, and OUTCOME_UNKNOWN that it may have, as when `timeout`
     seconds pass after it was sent. It may also run after Ctrl-C. `execution` is its key, by default a UUID.
+    After the answer, the call waits up to 2 seconds until the client's open queries show the command's effect.
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.sync.connect: use trunkline.command for an asyncio one"

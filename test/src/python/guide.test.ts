@@ -17,6 +17,7 @@ test(
     await t.test('tables, models, cancellation and queue administration work', async (t) => {
       assert.equal(await succeed(t, commandOf('table.py'), options), "live {'apples': {'count': 3}}\n");
       assert.equal(await succeed(t, commandOf('prices.py'), options), "['ACME', 'INIT']\n");
+      assert.equal(await succeed(t, commandOf('desk.py'), options), "['1', '2']\n");
       assert.equal(await succeed(t, commandOf('models.py'), options), '2030\n');
       assert.equal(await succeed(t, commandOf('admin.py'), options), "[{'to': 'alice'}]\n");
       await succeed(t, commandOf('ticker.py'), options);

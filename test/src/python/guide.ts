@@ -41,6 +41,7 @@ export async function followGuide(t: TestContext, guide: string) {
     defaults,
     services: [
       ...services.filter((service) => !('source' in service)),
+      { code: 1140, keep: 'lastPerKey' },
       { code: 1300, push: true, params: { properties: { user: { type: 'string' } }, required: ['user'] } },
     ],
     log: { level: 'error' },

@@ -1,0 +1,129 @@
+"""Decides when the query of a stream runs (PROTOCOL.md §53.2)."""
+
+import asyncio
+import math
+import random
+from collections import OrderedDict
+from typing import Literal, TypeAlias
+
+# Runs that nothing waits for must leave the database's connections to commands.
+MAX_RUNS = 4
+# Slow safety reruns must not take every place from announced runs.
+MAX_SAFETY_RUNS = 2
+# Safety reruns are spread over this last part of their interval, so that streams which began together drift apart.
+SPREAD = 1 / 4
+
+# Why the next run is due, in ascending order of urgency:
+# - safety: the interval has passed.
+# - announced: an invalidation has arrived, or a safety rerun has waited for another interval.
+# - awaited: a command or a new subscriber waits for it, so it is exempt from the `RunLimit`.
+Due: TypeAlias = Literal["no", "safety", "announced", "awaited"]
+
+
+class RunLimit:
+    """Limits the runs of a provider's queries that no command or new subscriber waits for."""
+
+    def __init__(self) -> None:
+        self._announced: OrderedDict[Schedule, None] = OrderedDict()
+        self._safety: OrderedDict[Schedule, None] = OrderedDict()
+        # Whether each run in progress is a safety rerun.
+        self._running: dict[Schedule, bool] = {}
+        self._is_scheduled = False
+
+    def add(self, schedule: "Schedule", *, is_safety: bool) -> None:
+        """Adds a query to a queue, or moves it from the other one."""
+        (self._announced if is_safety else self._safety).pop(schedule, None)
+        (self._safety if is_safety else self._announced)[schedule] = None
+        self._start_soon()
+
+    def remove(self, schedule: "Schedule") -> None:
+        """Takes a query out of its queue, or frees the place of its run."""
+        self._announced.pop(schedule, None)
+        self._safety.pop(schedule, None)
+        if self._running.pop(schedule, None) is not None:
+            self._start_soon()
+
+    def _start_soon(self) -> None:
+        # The invalidations that arrive together then cause one run.
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._start_runs)
+
+    def _start_runs(self) -> None:
+        self._is_scheduled = False
+        while len(self._running) < MAX_RUNS and (queue := self._announced or self._safety):
+            is_safety = queue is self._safety
+            if is_safety and sum(self._running.values()) == MAX_SAFETY_RUNS:
+                return
+            schedule, _ = queue.popitem(last=False)
+            self._running[schedule] = is_safety
+            schedule.start()
+
+
+class Schedule:
+    """Admits the runs of one stream, one at a time. The first one starts at once."""
+
+    def __init__(self, limit: RunLimit, interval: float) -> None:
+        self._limit = limit
+        self._interval = interval
+        self._due: Due = "no"
+        # The token of the latest invalidation, and the one that the current or last run confirms.
+        self._token = 0
+        self._covered = 0
+        # Is set from the admission of a run until its end.
+        self._admitted = asyncio.Event()
+        self._admitted.set()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def on_outdated(self, token: int) -> None:
+        self._token = token
+        if self._due != "awaited":
+            self._set_due("announced")
+
+    def on_flush(self, token: int) -> None:
+        if min(token, self._token) > self._covered:
+            self._set_due("awaited")
+
+    def start(self) -> None:
+        self._stop_timer()
+        self._admitted.set()
+
+    async def begin_run(self) -> tuple[int, bool]:
+        """Waits for the next run. Returns the token that it confirms, and whether it is a safety rerun."""
+        await self._admitted.wait()
+        is_safety = self._due == "safety"
+        self._covered, self._due = self._token, "no"
+        return self._covered, is_safety
+
+    def end_run(self) -> None:
+        self._admitted.clear()
+        self._limit.remove(self)
+        if self._interval < math.inf:
+            self._start_timer(self._interval * (1 - SPREAD * random.random()))
+        self._set_due(self._due)
+
+    def close(self) -> None:
+        self._stop_timer()
+        self._limit.remove(self)
+
+    def _set_due(self, due: Due) -> None:
+        self._due = due
+        if due == "no" or self._admitted.is_set():
+            return
+        if due == "awaited":
+            self._limit.remove(self)
+            self.start()
+        else:
+            self._limit.add(self, is_safety=due == "safety")
+
+    def _on_timer(self) -> None:
+        if self._due == "no":
+            self._start_timer(self._interval)
+        self._set_due("safety" if self._due == "no" else "announced")
+
+    def _start_timer(self, seconds: float) -> None:
+        self._timer = asyncio.get_running_loop().call_later(seconds, self._on_timer)
+
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
