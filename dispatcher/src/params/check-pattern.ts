@@ -1,6 +1,6 @@
 import { keyBytes, TrunklineError } from '@trunkline/proto/internal';
-import { isObject } from '../options/json.js';
-import { hasType, identityOf, keyOf, type Rule, shortened } from './rule.js';
+import { type Dictionary, isObject } from '../options/json.js';
+import { hasType, identityOf, isContainer, keyOf, type Rule, shortened } from './rule.js';
 import { allPartsOf, choicesOf, fieldNamesOf, namedRule, typesOf } from './shape.js';
 
 /**
@@ -26,6 +26,11 @@ export function checkPattern(rule: Rule, pattern: unknown, path = 'params'): voi
     }
   }
 }
+
+/** Whether a pattern has a scalar for every field that a rule allows. */
+export const namesAllFields = (rule: Rule, pattern: Dictionary): boolean =>
+  !allowsOtherFields(rule) &&
+  fieldNamesOf(rule).every((name) => Object.hasOwn(pattern, name) && !isContainer(pattern[name]));
 
 const shown = (value: unknown): string => shortened(new TextDecoder().decode(keyBytes(keyOf(value))));
 

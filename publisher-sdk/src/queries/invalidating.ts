@@ -78,7 +78,7 @@ export class Invalidating {
       if (this.context === undefined) throw new TrunklineError('CLOSED', 'the provider is closed or has no connection');
       const bytes = encodeParams(params);
       const all = params === undefined || bytes.length > MAX_PARAMS || this.pending.size >= MAX_PENDING;
-      const fields = { params: all ? bytes.subarray(0, 0) : bytes, all, transformed };
+      const fields = { params: all ? bytes.subarray(0, 0) : bytes, all, transformed, complete: false };
       const sessions = [...this.sender.sessions.keys()];
       const dialers = sessions.filter(({ isInitiator }) => !isInitiator);
       const targets: Target[] =

@@ -289,6 +289,7 @@ class Invalidation(Payload):
     all: bool = False
     id: int = 0
     transformed: bool = False
+    complete: bool = False
 
 
 @dataclass

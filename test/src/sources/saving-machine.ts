@@ -38,7 +38,7 @@ export function machineOf(t: Pick<TestContext, 'mock'>) {
       next.results.set(code, record);
     }
     api = next;
-    const read = async (id = 1, at = 0) => {
+    const read = async (id: number | object = 1, at = 0) => {
       const { events } = next.subscribe(id, at);
       await settled();
       await next.run(3);

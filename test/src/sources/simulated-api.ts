@@ -84,6 +84,8 @@ export interface SimulatedRequest {
 }
 export type SimulatedAnswer = { status?: number; headers?: Record<string, string>; body?: string } | SourceError;
 
+type ServiceOptions = { retry?: unknown; params?: object; contractBody?: object };
+
 /** An HTTP source in front of a scripted API, on a virtual clock. */
 export class SimulatedApi {
   now = 0;
@@ -97,15 +99,15 @@ export class SimulatedApi {
   private readonly timers = new Timers(this.clock);
   readonly services: readonly HttpServiceDefinition[];
 
-  /** @param services The `source` of each service, without `name` and `path`, and optionally its `retry` and `contractBody`. */
+  /** @param services The `source` of each service, without `name` and `path`, and optionally its `params`, `retry` and `contractBody`. */
   constructor(options: object, ...services: object[]) {
     const params = { properties: { id: { type: 'integer' } }, required: ['id'] };
     const input = {
       listen: ['tcp://127.0.0.1:0'],
       sources: { api: { http: 'http://127.0.0.1', ...options } },
-      services: services.map(({ retry, contractBody: _, ...more }: { retry?: unknown; contractBody?: object }, at) => ({
+      services: services.map(({ retry, params: own, contractBody: _, ...more }: ServiceOptions, at) => ({
         code: at + 1,
-        params,
+        params: own ?? params,
         retry,
         source: { name: 'api', path: '/{id}', ...more },
       })),
@@ -145,8 +147,9 @@ export class SimulatedApi {
     });
   }
 
-  subscribe(id: number, service = 0): RecordingSubscription {
-    const subscription = new RecordingSubscription({ id });
+  /** @param id The param `id`, or all params. */
+  subscribe(id: number | object, service = 0): RecordingSubscription {
+    const subscription = new RecordingSubscription(typeof id === 'number' ? { id } : id);
     const definition = this.services[service]!;
     if (definition.every !== undefined) subscription.recordAssumedState();
     subscription.leave = this.source.join(definition, subscription.outlet(definition, this.statistics));
@@ -154,7 +157,7 @@ export class SimulatedApi {
   }
 
   invalidate(id?: number, service = 0): void {
-    this.source.poller.invalidate(this.services[service]!, id === undefined ? undefined : { params: { id } });
+    this.source.poller.invalidate(this.services[service]!, id === undefined ? {} : { id }, false);
   }
 
   /** The times of the requests for one ID, in seconds. */

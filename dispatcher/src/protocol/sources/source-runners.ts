@@ -234,12 +234,9 @@ export class SourceRunners implements TimerOwner {
     return held.length === 0 || held.some(({ resets }) => resets);
   }
 
-  /**
-   * Tells the connected runners of a code that its data has changed, and returns how many of them are active.
-   * @param params The params of the one request that is outdated.
-   */
-  invalidate(code: number, params: Uint8Array | undefined): number {
-    const bytes = payload.invalidation.encode(params === undefined ? { all: true } : { params });
+  /** Tells the connected runners of a code that its data has changed, and returns how many of them are active. */
+  invalidate(code: number, invalidation: Partial<payload.Invalidation>): number {
+    const bytes = payload.invalidation.encode(invalidation);
     let active = 0;
     for (const runner of this.runners.values()) {
       const candidacy = [...runner.candidacies.values()].find(({ codes }) => codes.includes(code));
@@ -249,9 +246,9 @@ export class SourceRunners implements TimerOwner {
       if (candidacy.state !== 'granted') continue;
       active++;
       const savesResults = candidacy.reported.results?.some(({ id }) => id === resultsIdOf(code));
-      if (params === undefined || !savesResults) this.results.discard(code, this.date());
+      if (invalidation.all || !savesResults) this.results.discard(code, this.date());
     }
-    // Only a runner can find the result of one request.
+    // Only a runner can find the results that params select.
     if (!this.claims.of(code).some(({ held }) => held)) this.results.discard(code, this.date());
     return active;
   }

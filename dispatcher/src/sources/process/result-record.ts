@@ -136,11 +136,14 @@ export class ResultRecord {
     this.changed(date);
   }
 
-  /** Deletes the result of one request, or with undefined, all results. */
-  delete(request: string | undefined, date: number): void {
-    const before = this.entries.size;
-    for (const name of request === undefined ? this.entries.keys() : [nameOf(request)]) this.remove(name);
-    if (this.entries.size < before) this.changed(date);
+  delete(request: string, date: number): void {
+    if (this.remove(nameOf(request))) this.changed(date);
+  }
+
+  deleteOthers(requests: readonly string[], date: number): void {
+    const others = new Set(this.entries.keys()).difference(new Set(requests.map(nameOf)));
+    for (const name of others) this.remove(name);
+    if (others.size > 0) this.changed(date);
   }
 
   /** Logs a problem once. The text must not vary with the data. */
@@ -164,9 +167,9 @@ export class ResultRecord {
     this.bytes += sizeOf(entry);
   }
 
-  private remove(name: string): void {
+  private remove(name: string): boolean {
     this.bytes -= sizeOf(this.entries.get(name));
-    this.entries.delete(name);
+    return this.entries.delete(name);
   }
 
   private changed(date: number): void {

@@ -254,9 +254,9 @@ export class SourceRunner implements Reporter {
     else source!.inherit?.(standing);
   }
 
-  invalidate(code: number, { all, params }: payload.Invalidation): void {
+  invalidate(code: number, { all, params, complete }: payload.Invalidation): void {
     const served = this.services.get(code);
-    served?.running.source.poller?.invalidate(served.definition, all ? undefined : { params: decodeParams(params) });
+    served?.running.source.poller?.invalidate(served.definition, all ? {} : decodeParams(params), complete);
   }
 
   /** Moves the streams of a service to its new definition. Returns false if the dispatcher must request them again. */
@@ -266,7 +266,7 @@ export class SourceRunner implements Reporter {
     adoptCaching(previous, definition);
     if (isDeepStrictEqual(previous, definition) && (shared ?? running) === running && !isAfresh) return true;
     if (!isDeepStrictEqual(previous.contractBody, definition.contractBody))
-      this.stakes.get(running.id)?.results.get(definition.code)?.delete(undefined, Date.now());
+      this.stakes.get(running.id)?.results.get(definition.code)?.deleteOthers([], Date.now());
     if (!canMove(previous, definition)) return false;
     served.definition = definition;
     const isRenewed = shared === undefined && !isAfresh && running.source.renew?.(definition as never);

@@ -44,7 +44,7 @@ export interface Source<Service, Joined extends Leave | Promise<Leave> = Leave> 
   inherit?(handover: payload.SourceHandover): void;
   /** Missing if the kind of source polls nothing. */
   readonly poller?: {
-    invalidate(service: Service, only?: { readonly params: unknown }): void;
+    invalidate(service: Service, pattern: unknown, isComplete: boolean): void;
     readonly table: { forgetUnused(): number };
     readonly restorer: { restoreWaiting(): void };
   };

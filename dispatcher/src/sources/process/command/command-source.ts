@@ -47,20 +47,16 @@ export class CommandSource implements Source<CommandServiceDefinition, Leave | P
       queue: this.queue,
       limitedBy: '"maxProcesses"',
       limits: this.limits,
-      identify: ({ params }) => {
-        this.checkParams(params);
-        return paramsText(params) ?? '{}';
-      },
+      identify: ({ params }) => paramsText(params) ?? '{}',
       begin: (target) => new CommandPass(this.commands, target, fetcher),
     };
     this.poller = new Poller(fetcher, setting);
   }
 
   join(service: CommandServiceDefinition, outlet: Outlet): Leave | Promise<Leave> {
+    this.checkParams(outlet.subscription.params);
     if (service.every !== undefined) return this.poller.join(service, outlet);
     const { commands, queue, retained, setting } = this;
-    const { params } = outlet.subscription;
-    this.checkParams(params);
     const run = (first?: Run): Leave => {
       const feed = new CommandFeed(service, outlet, { ...setting, commands, queue, retained }, first);
       return () => feed.close();

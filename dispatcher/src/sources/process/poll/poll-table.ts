@@ -1,4 +1,5 @@
 import { TrunklineError, writeJson } from '@trunkline/proto/internal';
+import { selectedIds, selectsResult } from '../../../core/selected-requests.js';
 import { POLL_LIMITS } from '../../changed-values.js';
 import { shownReason } from '../failures.js';
 import { MAX_RETAINED_BYTES, Timeout } from '../source.js';
@@ -52,7 +53,7 @@ export class PollTable<Service extends PolledService> {
   }
 
   /** Returns the ID that the poll of a request has or would have, or undefined if the params cannot be used. */
-  idOf(target: Target<Service>): string | undefined {
+  private idOf(target: Target<Service>): string | undefined {
     try {
       return this.identify(target).id;
     } catch (error) {
@@ -63,6 +64,20 @@ export class PollTable<Service extends PolledService> {
 
   find(target: Target<Service>): Poll[] {
     return [this.polls.get(this.idOf(target) ?? '') ?? []].flat();
+  }
+
+  /** Returns the polls that an invalidation selects, and either all IDs that it concerns or those known to be spared. */
+  select(service: Service, pattern: unknown, isComplete: boolean) {
+    const { code } = service;
+    const idsFor = (each: Service) => (params: unknown) => this.idOf({ service: each, params });
+    // A command receives all params, and not only those of its templates.
+    const ids = service.command === undefined || isComplete ? selectedIds(pattern, idsFor(service)) : undefined;
+    const candidates = ids === undefined ? this.all() : [...ids].flatMap((id) => this.polls.get(id) ?? []);
+    const own = candidates.filter(({ services }) => services.has(code));
+    const isSelected = ({ params, services }: Poll) =>
+      ids !== undefined || selectsResult(pattern, params.get(code), idsFor(services.get(code) as Service));
+    const { polls = [], spared = [] } = Object.groupBy(own, (poll) => (isSelected(poll) ? 'polls' : 'spared'));
+    return { polls, ids, spared: spared.map(({ id }) => id) };
   }
 
   /**
@@ -82,6 +97,7 @@ export class PollTable<Service extends PolledService> {
       poll.polledAt = Number.NEGATIVE_INFINITY;
     }
     poll.services.set(service.code, service);
+    poll.params.set(service.code, target.params);
     if (poll.refusal !== undefined && poll.doubt === undefined)
       throw new TrunklineError('REFUSED', shownReason(service, poll.refusal, true));
     poll.expiry.stop();

@@ -56,6 +56,8 @@ export class Poll {
   readonly readers = new Set<Reader>();
   /** The latest definition of each service that has read the poll, by code. */
   readonly services = new Map<number, PolledService>();
+  /** The params of the latest request of each of those services. */
+  readonly params = new Map<number, unknown>();
   /** The shortest interval that a reader asks for. */
   every = Number.POSITIVE_INFINITY;
   /** The minimum interval that the server asks for. */

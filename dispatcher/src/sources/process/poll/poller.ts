@@ -156,13 +156,13 @@ export class Poller<Service extends PolledService> implements Spender {
     return () => this.leave(poll, reader);
   }
 
-  /** Polls one request or all requests of a service as soon as the budget allows, and again if it is in progress. */
-  invalidate(service: Service, only?: { readonly params: unknown }): void {
+  /** Polls the requests that a pattern selects as soon as the budget allows, and again if they are in progress. */
+  invalidate(service: Service, pattern: unknown, isComplete: boolean): void {
     if (service.every === undefined) return;
-    const id = only && this.table.idOf({ service, params: only.params });
-    if (only === undefined || id !== undefined) this.saved.discard([service], id);
-    for (const poll of only === undefined ? this.table.all() : this.table.find({ service, params: only.params })) {
-      if (!poll.services.has(service.code)) continue;
+    const { polls, ids, spared } = this.table.select(service, pattern, isComplete);
+    if (ids === undefined) this.saved.discardOthers(service, spared);
+    for (const id of ids ?? []) this.saved.discard([service], id);
+    for (const poll of polls) {
       this.saved.discard(poll.services.values(), poll.id);
       poll.isInvalidated = true;
       if (poll.refusal !== undefined && poll.readers.size === 0) this.table.forget(poll);

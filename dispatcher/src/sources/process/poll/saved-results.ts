@@ -107,9 +107,12 @@ export class SavedResults {
       set({ date: origin.date, validUntil: origin.validUntil, minInterval, pages: kept });
   }
 
-  /** Deletes the result of one poll, or all results of the services. */
-  discard(services: Iterable<PolledService>, id?: string): void {
+  discard(services: Iterable<PolledService>, id: string): void {
     for (const service of services) this.recordOf(service)?.delete(id, this.date);
+  }
+
+  discardOthers(service: PolledService, ids: readonly string[]): void {
+    this.recordOf(service)?.deleteOthers(ids, this.date);
   }
 
   /** Delays an orderly stop or handover until a request whose result will be saved has ended. */
