@@ -58,6 +58,7 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
   const { name, serves, stale, lost } = row;
   const hasCommands = serves === 'commands';
   const hasCache = row.cache !== 'off';
+  const hasQueries = row.queryRuns + row.safetyReruns > 0;
   return (
     <>
       <section aria-labelledby="title">
@@ -75,11 +76,14 @@ export function ServicePage({ route, me }: { readonly route: Route; readonly me:
           <a class="button" href={addressOf('try', { code: from })}>
             Try it
           </a>
-          {hasCache && me.rights.includes('reload') && <Invalidate key={from} from={from} to={to} />}
+          {(hasCache || hasQueries) && me.rights.includes('reload') && (
+            <Invalidate key={from} from={from} to={to} hasQueries={hasQueries} />
+          )}
         </div>
         <dl class="tiles">
           <RequestTiles row={row} />
           {hasCommands ? <CommandTiles row={row} /> : <SharingTiles row={row} />}
+          {hasQueries && <QueryTiles row={row} />}
           {hasCache && <Tile label="Cached answers" value={compactText(row.cachedAnswers)} />}
           <Tile label="Stale streams" value={compactText(stale)} tone={stale > 0 ? 'warning' : undefined} />
           <Tile
@@ -126,18 +130,41 @@ function RequestTiles({ row }: { readonly row: ServiceRow }) {
   );
 }
 
-/** A button that removes the cached answers of one service code. For a range of codes, the dialog asks which. */
-function Invalidate({ from, to }: { readonly from: number; readonly to: number }) {
+function QueryTiles({ row: { queryRuns, safetyReruns, queryRunMs } }: { readonly row: ServiceRow }) {
+  return (
+    <>
+      <Tile label="Query runs" value={compactText(queryRuns)} note={`and ${counted(safetyReruns, 'safety rerun')}`} />
+      <Tile label="Run duration" value={units.ms(queryRunMs / (queryRuns + safetyReruns))} note="mean since startup" />
+    </>
+  );
+}
+
+interface InvalidateProps {
+  readonly from: number;
+  readonly to: number;
+  readonly hasQueries: boolean;
+}
+
+/** A button that invalidates the queries or cached answers of one service code. For a range, the dialog asks which. */
+function Invalidate({ from, to, hasQueries }: InvalidateProps) {
   const [code, setCode] = useState(String(from));
   const run = async () => {
     const number = Number(code);
     if (!(number >= from && number <= to)) throw new Error(`The service code must be from ${from} to ${to}.`);
-    const { invalidated } = await act<{ invalidated: number }>({ do: 'invalidate', code: number });
+    const { invalidated, queries } = await act<{ invalidated: number; queries?: number }>({
+      do: 'invalidate',
+      code: number,
+    });
+    if (queries !== undefined) return `Invalidated ${counted(queries, 'query stream')}.`;
     return `Removed ${counted(invalidated, 'cached answer')}.`;
   };
   const question = (
     <>
-      <p>Remove all cached answers of service code {code}? The next requests go to a provider.</p>
+      {hasQueries ? (
+        <p>Run the query of service code {code} again for all of its streams?</p>
+      ) : (
+        <p>Remove all cached answers of service code {code}? The next requests go to a provider.</p>
+      )}
       {from < to && (
         <label>
           Service code{' '}
@@ -152,7 +179,7 @@ function Invalidate({ from, to }: { readonly from: number; readonly to: number }
       )}
     </>
   );
-  return <Action name="Invalidate cache" question={question} run={run} />;
+  return <Action name={hasQueries ? 'Invalidate queries' : 'Invalidate cache'} question={question} run={run} />;
 }
 
 function SharingTiles({ row }: { readonly row: ServiceRow }) {

@@ -127,6 +127,14 @@ function StreamMap({ answer }: { readonly answer: StreamAnswer }) {
           {stream.reason !== '' && <span>{stream.reason}</span>}
           <span>{messagesIn === undefined ? '–' : units.count(messagesIn)} in/s</span>
           <span class="quiet">{counted(subscribers, 'subscriber')}</span>
+          {stream.queryRuns + stream.safetyReruns > 0 && (
+            <>
+              <span class="quiet">
+                {counted(stream.queryRuns, 'run')}, {counted(stream.safetyReruns, 'safety rerun')}
+              </span>
+              <span class="quiet">last run {units.ms(stream.lastRunMs)}</span>
+            </>
+          )}
           {stream.owner !== undefined && <span class="quiet">owner {stream.owner}</span>}
         </div>
       </div>

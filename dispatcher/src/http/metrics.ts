@@ -15,6 +15,7 @@ import { LabelledMetrics, labelsFor, MAX_LABELS, type Metric, metricsOf, OTHERS 
 import { label, type MetricSample, MetricsText, type MetricType } from './metrics-text.js';
 import { commandMetrics, outcomeMetrics } from './outcome-metrics.js';
 import { addProblems } from './problem-metrics.js';
+import { queryMetrics } from './query-metrics.js';
 import { QueueMetrics } from './queue-metrics.js';
 import { addReplication } from './replication-metrics.js';
 import { addStore } from './store-metrics.js';
@@ -71,6 +72,7 @@ const serviceMetrics: readonly Metric<Service>[] = [
 export class Metrics {
   private readonly services = new LabelledMetrics('service', serviceMetrics);
   private readonly commands = new LabelledMetrics('service', commandMetrics);
+  private readonly queries = new LabelledMetrics('service', queryMetrics);
   private readonly queues = new QueueMetrics();
   private readonly sources = new LabelledMetrics('source', metricsOf(sourceFigures));
 
@@ -107,16 +109,19 @@ export class Metrics {
     const labelOf = labelsFor(all.slice(0, MAX_LABELS).map(({ definition }) => definition.name));
     this.services.begin();
     this.commands.begin();
+    this.queries.begin();
     await core.background.each(all.entries(), ([index, service]) => {
       const key = rangeKey(service.definition);
       const own = index < MAX_LABELS ? labelOf(service.definition.name, key) : OTHERS;
       labels.set(key, own);
       this.services.add(own, service, service, this.moment());
       if (service.definition.kind === 'command') this.commands.add(own, service, service, this.moment());
+      if (service.totals.queryRuns.count > 0) this.queries.add(own, service, service, this.moment());
       return undefined;
     });
     this.services.write(text);
     if (registry.hasCommands) this.commands.write(text);
+    if (all.some(({ totals }) => totals.queryRuns.count > 0)) this.queries.write(text);
     return labels;
   }
 

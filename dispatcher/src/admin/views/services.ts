@@ -129,6 +129,17 @@ export const services = {
       'Commands that started and have no known outcome.',
       (entry) => totalsOf(entry).commands.unknown,
     ),
+    queryRuns: counter(
+      'Completed runs of queries, without safety reruns.',
+      (entry) => totalsOf(entry).queryRuns.count - totalsOf(entry).queryRuns.safety,
+    ),
+    safetyReruns: counter(
+      'Completed runs of queries that only their interval has caused.',
+      (entry) => totalsOf(entry).queryRuns.safety,
+    ),
+    queryRunMs: counter('Total duration of both kinds of runs, in milliseconds.', (entry) =>
+      Math.round(totalsOf(entry).queryRuns.ms),
+    ),
     lastError: text('Error code of the last failed request.', (entry) => totalsOf(entry).outcomes.lastError),
     lastErrorAt: integer('Time of that error, as Unix time in milliseconds, or 0.', (entry, at) => {
       const { lastErrorAt } = totalsOf(entry).outcomes;

@@ -41,6 +41,14 @@ export const streams = {
       'Responses delivered to subscribers, counted once per subscriber.',
       ({ messagesOut }) => messagesOut,
     ),
+    queryRuns: counter('Completed runs of the query, without safety reruns.', ({ freshness }) => freshness?.runs ?? 0),
+    safetyReruns: counter(
+      'Completed runs that only the interval of the query has caused.',
+      ({ freshness }) => freshness?.safetyReruns ?? 0,
+    ),
+    lastRunMs: integer('Duration of the last run, in milliseconds, rounded up.', ({ freshness }) =>
+      Math.ceil(freshness?.lastRunMs ?? 0),
+    ),
   },
   inCluster: (self) => ({ owner: text(OWNER, (stream) => ownerOf(stream, self)) }),
   all: ({ registry }) => registry.allStreams(),

@@ -27,8 +27,9 @@ interface Mark {
 export class Freshness implements TimerOwner {
   /** Whether the oldest unconfirmed invalidation is older than `OVERDUE_AFTER`. */
   isOverdue = false;
-  /** The number of completed runs that the provider has reported here, and the duration of the last one in ms. */
+  /** The completed runs that the provider has reported here, with safety reruns apart, and the last duration in ms. */
   runs = 0;
+  safetyReruns = 0;
   lastRunMs = 0;
   private latest = 0;
   /** The latest token of which the providers know that something waits for it. */
@@ -119,7 +120,8 @@ export class Freshness implements TimerOwner {
 
   countRun(ms: number, isSafety: boolean): void {
     const { queryRuns } = this.stream.service.totals;
-    this.runs++;
+    if (isSafety) this.safetyReruns++;
+    else this.runs++;
     this.lastRunMs = ms;
     queryRuns.count++;
     queryRuns.ms += ms;
