@@ -83,7 +83,15 @@ export {
   Withdrawal,
 } from './wire/header-values.js';
 export { decodeIssues, encodeIssues, MAX_ISSUES } from './wire/issues.js';
-export { checkPrecision, exactNumber, JsonReader, markedJson, readJson, writeJson } from './wire/json.js';
+export {
+  checkPrecision,
+  exactNumber,
+  markedJson,
+  numberPattern,
+  readJson,
+  readNumbers,
+  writeJson,
+} from './wire/json.js';
 export { isPage } from './wire/json-losses.js';
 export { decodeJson, encodeBody, encodeMessage, MessageEncoder, messageKey } from './wire/message.js';
 export { decodeMeta, EMPTY_META, encodeMeta, MAX_MESSAGE_ID, MAX_META } from './wire/meta.js';

@@ -5,6 +5,7 @@ import type { AttributeValue } from './meta.js';
 /** The digits of `Number.MAX_SAFE_INTEGER` (2^53-1), as ASCII bytes. */
 const LARGEST_SAFE = new TextEncoder().encode(String(Number.MAX_SAFE_INTEGER));
 const SAFE_DIGITS = LARGEST_SAFE.length;
+const QUOTE = 0x22;
 const POINT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
@@ -14,6 +15,10 @@ const NINE = 0x39;
  */
 const DOCUMENT_LENGTH = 4096;
 const MAX_MEMBERS = 16;
+const NUMBER = '-?(?:0|[1-9]\\d*)(?:\\.\\d+)?(?:[eE][+-]?\\d+)?';
+const LONG_INTEGER = /* @__PURE__ */ numberPattern(/\d{16}/);
+/** The only way to write U+0000 in JSON, so a text without it has no string that looks marked. */
+const MARK = '\\u0000';
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
@@ -24,8 +29,67 @@ const utf8 = new TextDecoder('utf-8', { fatal: true });
  * @internal
  */
 export function readJson(bytes: Uint8Array, text: string = utf8.decode(bytes)): unknown {
-  const value: unknown = JSON.parse(text);
-  return !isDocument(value, text) && mayHaveLongInteger(bytes) ? new JsonReader(text).read() : value;
+  const value: unknown = hasLongString(text) ? JSON.parse(text) : undefined;
+  if (isFlat(value)) return value;
+  const exact = mayHaveLongInteger(bytes) ? readNumbers(text, LONG_INTEGER, exactNumber) : undefined;
+  return exact ?? value ?? JSON.parse(text);
+}
+
+/**
+ * Returns the pattern for `readNumbers` that finds the numbers whose digits begin with a match of `start`.
+ * @internal
+ */
+export function numberPattern(start: RegExp): RegExp {
+  return new RegExp(`((?:^|[:,[])\\s*)(?=-?(?:${start.source}))(${NUMBER})(?=\\s*(?:[,\\]}]|$))`, 'g');
+}
+
+/**
+ * Parses JSON whose numbers are converted from their literals. Returns undefined if the JSON is invalid, or if `JSON.parse`
+ * gives the same result. The literals pass through `JSON.parse` as marked strings, which is several times faster than
+ * `JsonReader` or a reviver.
+ * @param pattern Finds at least the literals for which `numberOf` returns something other than their double.
+ * @internal
+ */
+export function readNumbers(text: string, pattern: RegExp, numberOf: (literal: string) => unknown): unknown {
+  const numbers: unknown[] = [];
+  let marked = '';
+  let copied = 0;
+  /** The end of the last string that begins before the match, and the start of the next one. */
+  let closed = 0;
+  let quote = text.indexOf('"');
+  for (const { index, 1: before, 2: literal } of text.matchAll(pattern)) {
+    const start = index + before!.length;
+    const number = start < closed ? 0 : numberOf(literal!);
+    if (typeof number === 'number') continue;
+    for (; quote >= 0 && quote < start; quote = text.indexOf('"', closed)) closed = stringEnd(text, quote);
+    if (start < closed) continue;
+    marked += `${text.slice(copied, start)}"${MARK}${numbers.push(number) - 1}"`;
+    copied = start + literal!.length;
+  }
+  if (numbers.length === 0) return undefined;
+  try {
+    if (text.includes(MARK)) return new JsonReader(text, undefined, undefined, numberOf).read();
+    return unmark(JSON.parse(marked + text.slice(copied)), numbers);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Replaces each marked string with the number at its index. It is iterative, so deep nesting cannot overflow the stack. */
+function unmark(value: unknown, numbers: readonly unknown[]): unknown {
+  type Parent = Record<string | number, unknown>;
+  const root: Parent = { value };
+  const open = [root];
+  const visit = (parent: Parent, name: string | number) => {
+    const member = parent[name];
+    if (typeof member === 'object' && member !== null) open.push(member as Parent);
+    else if (typeof member === 'string' && member.charCodeAt(0) === 0) parent[name] = numbers[Number(member.slice(1))];
+  };
+  for (let parent = open.pop(); parent !== undefined; parent = open.pop()) {
+    if (Array.isArray(parent)) for (let at = 0; at < parent.length; at++) visit(parent, at);
+    else for (const name of Object.keys(parent)) visit(parent, name);
+  }
+  return root.value;
 }
 
 /**
@@ -43,10 +107,10 @@ function mayHaveLongInteger(bytes: Uint8Array): boolean {
     if (!isDigit(bytes[at - SAFE_DIGITS / 2]!) && !isDigit(bytes[at + SAFE_DIGITS / 2]!)) continue;
     let start = at;
     while (start > 0 && isDigit(bytes[start - 1]!)) start--;
-    if (bytes[start - 1] === POINT) continue;
+    if (bytes[start - 1] === POINT || bytes[start - 1] === QUOTE) continue;
     let end = at + 1;
     while (end < length && isDigit(bytes[end]!)) end++;
-    if (isLong(bytes, start, end)) return true;
+    if (bytes[end] !== QUOTE && isLong(bytes, start, end)) return true;
     at = end - 1;
   }
   return false;
@@ -57,15 +121,15 @@ function isDigit(byte: number): boolean {
   return byte >= ZERO && byte <= NINE;
 }
 
-/**
- * Returns true if the parsed JSON is mainly one long string and visibly contains no integer beyond ±(2^53-1). Such a
- * value is a string or a small flat object. It can skip the scan for large integers, which would add 10% to the parsing
- * time.
- */
-function isDocument(value: unknown, text: string): boolean {
-  if (text.length < DOCUMENT_LENGTH || Array.isArray(value)) return false;
+/** Whether the JSON is probably one long string. The scan for large integers would add 10% to its parsing time. */
+function hasLongString(text: string): boolean {
+  if (text.length < DOCUMENT_LENGTH) return false;
   const quote = text.indexOf('"', DOCUMENT_LENGTH / 4);
-  if (quote >= 0 && quote < DOCUMENT_LENGTH / 2) return false;
+  return text[0] !== '[' && (quote < 0 || quote >= DOCUMENT_LENGTH / 2);
+}
+
+/** Whether a value is a string, or a small flat object that visibly contains no integer beyond ±(2^53-1). */
+function isFlat(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'string';
   let members = 0;
   for (const name in value) {
@@ -134,7 +198,7 @@ function writeDigits(value: unknown): string | undefined {
   }
 }
 
-const TOKEN = /[\t\n\r ]*(?:([[\]{},:"])|(-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)|(true|false|null))/y;
+const TOKEN = /* @__PURE__ */ new RegExp(`[\\t\\n\\r ]*(?:([[\\]{},:"])|(${NUMBER})|(true|false|null))`, 'y');
 const END = /[\t\n\r ]*$/y;
 
 /** Kinds of error that `JsonReader` reports. */
@@ -167,6 +231,7 @@ export class JsonReader {
      * `JSON.parse`.
      */
     private readonly errorOf: ((fault: JsonFault, at: number) => Error) | undefined = undefined,
+    private readonly numberOf: (literal: string) => unknown = exactNumber,
   ) {}
 
   private fault(fault: JsonFault): Error {
@@ -239,12 +304,9 @@ export class JsonReader {
   /** Reads a string whose opening quote has been consumed. */
   private readString(): string {
     const start = this.at - 1;
-    let quote = start;
-    do {
-      quote = this.json.indexOf('"', quote + 1);
-      if (quote < 0) throw this.fault('syntax');
-    } while (isEscaped(this.json, quote));
-    this.at = quote + 1;
+    const end = stringEnd(this.json, start);
+    if (end > this.json.length) throw this.fault('syntax');
+    this.at = end;
     try {
       return JSON.parse(this.json.slice(start, this.at));
     } catch {
@@ -252,8 +314,8 @@ export class JsonReader {
     }
   }
 
-  protected number(literal: string): unknown {
-    const value = exactNumber(literal);
+  private number(literal: string): unknown {
+    const value = this.numberOf(literal);
     const beyond = typeof value === 'number' && !Number.isFinite(value);
     if (beyond && this.errorOf !== undefined) throw this.fault('range');
     return value;
@@ -268,6 +330,13 @@ function put({ content, name }: Open, value: unknown): void {
   else if (name === '__proto__') {
     Object.defineProperty(content, name, { value, writable: true, enumerable: true, configurable: true });
   } else (content as Record<string, unknown>)[name] = value;
+}
+
+/** Returns the position after the string that begins at `start`, which is beyond the text if the string is not closed. */
+function stringEnd(json: string, start: number): number {
+  let quote = json.indexOf('"', start + 1);
+  while (quote >= 0 && isEscaped(json, quote)) quote = json.indexOf('"', quote + 1);
+  return (quote < 0 ? json.length : quote) + 1;
 }
 
 function isEscaped(json: string, at: number): boolean {
@@ -306,16 +375,14 @@ function isPrintedDouble(literal: string, value: number): boolean {
   return `${digits}5` === digitsOf(value.toExponential(MAX_DIGITS - 1));
 }
 
-class PrecisionCheck extends JsonReader {
-  protected override number(literal: string): unknown {
-    const value = /[.eE]/.test(literal) ? Number(literal) : undefined;
-    if (value === undefined || isPrintedDouble(literal, value)) return value;
-    const shown = literal.length > 40 ? `${literal.slice(0, 40)}…` : literal;
-    throw new TrunklineError(
-      'PARAMS_INVALID',
-      `the number ${shown} in the params would be rounded to ${value}: round it yourself, or send it as a string`,
-    );
-  }
+function checkLiteral(literal: string): unknown {
+  const value = /[.eE]/.test(literal) ? Number(literal) : undefined;
+  if (value === undefined || isPrintedDouble(literal, value)) return value;
+  const shown = literal.length > 40 ? `${literal.slice(0, 40)}…` : literal;
+  throw new TrunklineError(
+    'PARAMS_INVALID',
+    `the number ${shown} in the params would be rounded to ${value}: round it yourself, or send it as a string`,
+  );
 }
 
 /**
@@ -325,5 +392,5 @@ class PrecisionCheck extends JsonReader {
  * @internal
  */
 export function checkPrecision(json: string): void {
-  if (MAY_LOSE_DIGITS.test(json)) new PrecisionCheck(json).read();
+  if (MAY_LOSE_DIGITS.test(json)) new JsonReader(json, undefined, undefined, checkLiteral).read();
 }

@@ -1,10 +1,10 @@
-import { JsonReader, readJson, writeJson } from '@trunkline/proto/internal';
+import { exactNumber, numberPattern, readJson, readNumbers, writeJson } from '@trunkline/proto/internal';
 import { isObject } from '../../options/json.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** Finds a number that a double may not reproduce: one with many digits, a trailing zero or an exponent. */
-const INEXACT = /[:,[]\s*-?(?:[\d.]{16}|\d+\.\d*0(?!\d)|[\d.]+[eE]|0\.0{6})/;
+/** Finds a number that a double may not reproduce: one with many digits, a trailing zero or an exponent, and -0. */
+const INEXACT = numberPattern(/[\d.]{16}|\d+\.\d*0(?!\d)|[\d.]+[eE]|0\.0{6}|0(?<=-0)(?!\.)/);
 
 /** A number as it was written. */
 export class Digits {
@@ -19,10 +19,9 @@ export class Digits {
   }
 }
 
-class DigitsReader extends JsonReader {
-  protected override number(literal: string): unknown {
-    return String(Number(literal)) === literal ? Number(literal) : new Digits(literal);
-  }
+function numberAsWritten(literal: string): unknown {
+  const number = exactNumber(literal);
+  return typeof number === 'number' && String(number) === literal ? number : new Digits(literal);
 }
 
 /** A response body or a message, as text and parsed. */
@@ -36,7 +35,7 @@ export class Document {
 
   /** The value with `Digits` for the numbers that would otherwise change when a part is encoded again. */
   get exact(): unknown {
-    this.#exact ??= INEXACT.test(this.text) ? new DigitsReader(this.text).read() : this.value;
+    this.#exact ??= readNumbers(this.text, INEXACT, numberAsWritten) ?? this.value;
     return this.#exact;
   }
 }
