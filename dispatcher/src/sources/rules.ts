@@ -1,3 +1,4 @@
+import { listText } from '../core/words.js';
 import { hint } from '../options/hint.js';
 import { asDictionary, asList, type Dictionary, isObject, own, type Path } from '../options/json.js';
 import { parseDuration, singleCode } from '../options/units.js';
@@ -11,9 +12,6 @@ import { type Problems, TemplateCheck } from './template-check.js';
 const sharedKinds = kinds.filter(({ source }) => source !== undefined);
 const serviceKinds = kinds.filter(({ source }) => source === undefined);
 const namesOf = (some: readonly SourceKind[]): string[] => some.map(({ name }) => name);
-
-const listed = (words: readonly string[]): string =>
-  words.length === 1 ? words[0]! : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
 
 /** Reports a file that cannot be read. */
 interface FileCheck {
@@ -97,7 +95,7 @@ function kindOfService(
 function onlyKey(problems: Problems, at: Path, given: Dictionary, keys: readonly string[]): string | undefined {
   const set = keys.filter((key) => given[key] !== undefined);
   if (set.length === 1) return set[0];
-  problems.report(at, `set exactly one of ${listed(keys.map((key) => `"${key}"`))}`);
+  problems.report(at, `set exactly one of ${listText(keys.map((key) => `"${key}"`))}`);
   return undefined;
 }
 
@@ -107,7 +105,7 @@ function checkKeys(problems: Problems, at: Path, given: Dictionary, kind: Source
     const owners = kinds.filter((each) => Object.hasOwn(each[level]?.options ?? {}, key));
     if (owners.length === 0 || owners.includes(kind)) continue;
     const advice = key === 'when' || Object.hasOwn(snapshotOptions, key) ? '; a feed has it in "messages"' : '';
-    const titles = listed(owners.map(({ title }) => title));
+    const titles = listText(owners.map(({ title }) => title));
     problems.report([...at, key], `this option applies only to ${titles}${advice}`, 'key');
   }
   for (const [key, { traits }] of Object.entries(kind[level]!.options)) {

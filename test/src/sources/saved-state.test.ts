@@ -66,7 +66,7 @@ test('a budget that was saved in format 1 can be read', () => {
   const file = new SourceStateFile(join(repository, 'test/fixtures/source-state-1-budget'), false, silentLog);
   const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true }, { now: () => 0 });
   const levels: number[] = [];
-  saved.bucket = { level: 10, lowerTo: (left) => levels.push(left) };
+  saved.bucket = { level: 10, quota: undefined, lowerTo: (left) => levels.push(left) };
   saved.restore();
   assert.deepEqual(levels, [7]);
 });
@@ -75,7 +75,7 @@ test('a quota that was saved in format 1 can be read', () => {
   const file = new SourceStateFile(join(repository, 'test/fixtures/source-state-1-quota'), false, silentLog);
   const saved = new SavedBudget(stateOf(file.read()), { reportSoon() {}, hasStored: () => true }, { now: () => 0 });
   saved.restore();
-  assert.equal(saved.quota.left({ requests: 20, per: Number.POSITIVE_INFINITY }), 17);
+  assert.equal(saved.quota.left({ requests: 20, per: Number.POSITIVE_INFINITY, burst: 1 }), 17);
 });
 
 test('an unreadable state file is kept under another name', async (t) => {

@@ -32,7 +32,7 @@ const SHORTEST_RESTART = 200;
  */
 const SLOW = { per: 600_000, fill: 60_000 };
 
-type Limit = HttpSourceDefinition['budget'];
+export type Limit = HttpSourceDefinition['budget'];
 
 /**
  * A token bucket that never allows more than the budget in any period, together with the pauses that a server asks for.

@@ -1,4 +1,5 @@
 import type { Clock } from '@trunkline/proto/internal';
+import type { Budget } from './budget.js';
 import { type Keepers, SavedQuota } from './saved-quota.js';
 import type { SealedRecord } from './sealed-record.js';
 
@@ -16,18 +17,12 @@ interface Bound {
   readonly until: number;
 }
 
-interface Bucket {
-  readonly level: number;
-  readonly quota?: SavedQuota | undefined;
-  lowerTo(left: number, idleMs: number): void;
-}
-
 /**
  * Stores a lower bound of a token bucket before requests are sent, so that no restart or crash refills it. An idle
  * source stays above its bound and a saturated one has the bound 0, so a source needs at most four writes an hour.
  */
 export class SavedBudget {
-  bucket: Bucket | undefined = undefined;
+  bucket: Pick<Budget, 'level' | 'quota' | 'lowerTo'> | undefined = undefined;
   /** Used instead of the bound by budgets that refill slowly. */
   readonly quota: SavedQuota;
   private reservation: (Bound & { readonly record: SealedRecord; isStored: boolean }) | undefined = undefined;

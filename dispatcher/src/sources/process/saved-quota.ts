@@ -1,4 +1,5 @@
 import type { Clock } from '@trunkline/proto/internal';
+import type { Limit } from './budget.js';
 import { PERMIT_POLL } from './permit.js';
 import type { SealedRecord } from './sealed-record.js';
 
@@ -17,11 +18,6 @@ const NAME = 'quota';
 interface Entry {
   count: number;
   until: number;
-}
-
-interface Limit {
-  readonly requests: number;
-  readonly per: number;
 }
 
 /** The dispatchers that keep the record. */

@@ -1,25 +1,12 @@
-import type { MessageMatch } from '../kinds/values.js';
+import type { Lenient } from '@trunkline/proto/internal';
+import type { HttpServiceDefinition } from '../kinds/http.js';
 import { type Document, encodePart } from './document.js';
 import { reportsError } from './error-objects.js';
 import { compileMatch, type Member, Pointer, scalarText } from './pointer.js';
 import type { SourceContext } from './source.js';
 
-type Pointers = string | readonly string[];
-
 /** The options that find data in a response or message. */
-export interface Selection {
-  readonly when?: MessageMatch | undefined;
-  readonly each?: string | undefined;
-  readonly missing?: 'empty' | 'stale' | undefined;
-  readonly where?: MessageMatch | undefined;
-  readonly removed?: MessageMatch | undefined;
-  readonly snapshot?: MessageMatch | undefined;
-  readonly snapshotStart?: MessageMatch | undefined;
-  readonly snapshotTimeout?: number | undefined;
-  readonly topic?: Pointers | undefined;
-  readonly key?: Pointers | undefined;
-  readonly body?: string | undefined;
-}
+export type Selection = Lenient<Partial<HttpServiceDefinition['messages'] & Pick<HttpServiceDefinition, 'missing'>>>;
 
 /** One message for subscribers. `body` is JSON text, or undefined for a tombstone. */
 export interface Item {
@@ -62,7 +49,7 @@ class Locator {
   }
 }
 
-const locators = (pointers: Pointers | undefined) => [pointers ?? []].flat().map((text) => new Locator(text));
+const locators = (pointers: Selection['key']) => [pointers ?? []].flat().map((text) => new Locator(text));
 
 /** Turns responses and messages into items. */
 export class Selector {

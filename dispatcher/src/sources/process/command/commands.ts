@@ -1,4 +1,4 @@
-import { encodeParams, TrunklineError } from '@trunkline/proto';
+import { encodeParams, onAbort, TrunklineError } from '@trunkline/proto/internal';
 import { Throttle } from '../../../access/throttle.js';
 import { readErrorOutput } from '../../error-output.js';
 import type { CommandServiceDefinition } from '../../kinds/command.js';
@@ -60,9 +60,9 @@ export class Commands {
   startWithinLimit(outlet: Outlet, signal?: AbortSignal): Promise<Run> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
-      const abort = () => turn(signal!.reason);
+      const unlisten = signal && onAbort(signal, () => turn(signal.reason));
       const turn: Turn = (error) => {
-        signal?.removeEventListener('abort', abort);
+        unlisten?.();
         this.waiting.delete(turn);
         if (error === undefined) {
           this.triage.start(turn);
@@ -73,7 +73,6 @@ export class Commands {
           reject(error);
         }
       };
-      signal?.addEventListener('abort', abort);
       this.waiting.add(turn);
       this.triage.add(turn, [outlet]);
       this.admit();

@@ -1,8 +1,8 @@
-import { type AttributeValue, readJson, TrunklineError } from '@trunkline/proto/internal';
+import { type AttributeValue, TrunklineError } from '@trunkline/proto/internal';
 import type { RespondOptions, Subscription } from '@trunkline/publisher';
+import type { Dictionary } from '../../../options/json.js';
+import { parseDocument } from '../document.js';
 import type { LineWait } from './line-wait.js';
-
-type Fields = Readonly<Record<string, unknown>>;
 
 const OPENING_BRACE = 0x7b;
 const MAX_UINT = 2n ** 64n - 1n;
@@ -30,13 +30,9 @@ export function responseOf(line: Uint8Array, body = line): LineResponse {
 
 const textOf = (field: unknown): string => (typeof field === 'string' ? field : '');
 
-function objectOf(line: Uint8Array): Fields | undefined {
-  if (line.find((byte) => byte !== 0x20 && byte !== 0x09) !== OPENING_BRACE) return undefined;
-  try {
-    return readJson(line) as Fields;
-  } catch {
-    return undefined;
-  }
+function objectOf(line: Uint8Array): Dictionary | undefined {
+  const first = line.find((byte) => byte !== 0x20 && byte !== 0x09);
+  return first === OPENING_BRACE ? (parseDocument(line)?.value as Dictionary | undefined) : undefined;
 }
 
 function isAttribute(value: unknown): value is AttributeValue {

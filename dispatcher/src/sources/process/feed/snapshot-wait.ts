@@ -1,4 +1,5 @@
 import { type SourceParts, Timeout } from '../source.js';
+import type { Snapshots } from './snapshots.js';
 
 /** Time after another topic's snapshot, or a start without rows, until a table stops waiting, in steps of `STEP` ms. */
 const STEPS = 10;
@@ -8,13 +9,7 @@ const NO_SNAPSHOT =
   'a table is waiting for a message that matches "snapshot" or "snapshotStart"; the feed must send one after each connection';
 
 /** The declared snapshots that a service has received, of any topic. */
-export interface SeenSnapshots {
-  readonly count: number;
-  /** Whether the feed sends its topics without subscribe messages. */
-  readonly isUnasked: boolean;
-  /** Whether a message has matched `snapshotStart`. */
-  readonly hasStarted: boolean;
-}
+export type SeenSnapshots = Readonly<Pick<Snapshots, 'count' | 'isUnasked' | 'hasStarted'>>;
 
 /** The wait of one topic for its declared snapshot. Changes that precede the snapshot are not the whole table. */
 export class SnapshotWait {

@@ -4,7 +4,6 @@ import { reportsError } from '../error-objects.js';
 import { compileMatch } from '../pointer.js';
 import type { Item, Misfit, Selector } from '../selector.js';
 import type { SourceStatistics } from '../source.js';
-import type { SeenSnapshots } from './snapshot-wait.js';
 import type { FeedService } from './topic-state.js';
 
 const NO_TOPIC =
@@ -27,9 +26,11 @@ export interface Snapshot {
 }
 
 /** Recognizes the messages that `snapshot` and `snapshotStart` describe. */
-export class Snapshots implements SeenSnapshots {
+export class Snapshots {
   count = 0;
+  /** Whether the feed sends its topics without subscribe messages. */
   isUnasked = true;
+  /** Whether a message has matched `snapshotStart`. */
   hasStarted = false;
   private hasHadItems = false;
   private readonly isWhole;

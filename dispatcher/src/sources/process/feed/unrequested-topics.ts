@@ -45,9 +45,7 @@ export class UnrequestedTopics {
   }
 
   clear(): void {
-    for (const state of this.states.values()) state.close();
-    this.states.clear();
-    this.bytes = 0;
+    for (const name of this.names) this.take(name)!.close();
   }
 }
 

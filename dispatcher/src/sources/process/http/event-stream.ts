@@ -146,11 +146,7 @@ export class EventStream implements FeedReader {
         'accept-encoding': 'identity',
         ...(position.next && { 'last-event-id': position.next }),
       };
-      const given = requestFor(address, headers);
-      const request = await client.beforeSending(
-        client.inTime('the request was not ready', () => client.prepare(given, hooks), signal),
-      );
-      client.statistics.requests++;
+      const request = await client.preparePaid(requestFor(address, headers), hooks, signal);
       this.effect = effectAfter(this.effect, request);
       // Some servers send their headers only with the first message.
       feed.expectData(client.definition.timeout);
@@ -174,9 +170,9 @@ export class EventStream implements FeedReader {
       if (redirect !== undefined && status < 307 && this.effect === 'possible') this.effect = 'done';
       if (redirect !== undefined) address = redirect;
       else if (body !== undefined) return { action: 'retry', problem: `the source answered ${status}` };
-      else if (obstacle === undefined) return { ...response, request, url: address.url, hooks };
-      else if (status === 204) return { action: 'retry', problem: NO_CONTENT };
-      else if (verdict.meaning === 'data') return { ...response, request, url: address.url, hooks };
+      else if (obstacle !== undefined && status === 204) return { action: 'retry', problem: NO_CONTENT };
+      else if (obstacle === undefined || verdict.meaning === 'data')
+        return { ...response, request, url: address.url, hooks };
       else return { action: 'retry', problem: client.suspectSession(`${obstacle}; ${AS_DATA}`) };
     }
   }

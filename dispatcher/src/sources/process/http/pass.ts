@@ -91,9 +91,7 @@ export class HttpPass implements Pass {
     const address = this.address!;
     const etag = list.etagFor(address);
     const given = requestFor(address, etag === undefined ? {} : { 'if-none-match': etag });
-    const request = await client.beforeSending(
-      client.inTime('the request was not ready', () => client.prepare(given, hooks), this.controller.signal),
-    );
+    const request = await client.preparePaid(given, hooks, this.controller.signal);
     this.effect = effectAfter(this.effect, request);
     const response = await this.exchange(request);
     if (response === undefined) return undefined;
@@ -132,7 +130,6 @@ export class HttpPass implements Pass {
     const { client, isResending } = this;
     const { service } = this.target;
     this.isResending = false;
-    client.statistics.requests++;
     try {
       const response = await client.exchange(request, this.controller.signal, service);
       const { status, header, body } = response;

@@ -231,6 +231,11 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return prepared;
   }
 
+  /** Like `prepare`, for a request that has been paid for. */
+  preparePaid(request: SourceRequest, hooks: Hooks, signal: AbortSignal): Promise<SourceRequest> {
+    return this.beforeSending(this.inTime('the request was not ready', () => this.prepare(request, hooks), signal));
+  }
+
   /** Runs a step between paying for a request and sending it. If the step fails, the request costs nothing. */
   beforeSending<T>(step: Promise<T>): Promise<T> {
     const paidAt = this.context.clock.now();
@@ -325,6 +330,7 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
   /** Sends a request, and resolves when the headers have arrived. */
   async open(request: SourceRequest, signal: AbortSignal): Promise<OpenResponse> {
     const paidAt = this.context.clock.now();
+    this.statistics.requests++;
     try {
       const response = await this.transport(
         { ...request, headers: { 'accept-encoding': 'gzip, br', ...request.headers } },
@@ -392,7 +398,6 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     let request: SourceRequest = { method: init.method ?? 'GET', url: url.href, headers, body: init.body };
     await this.queue.turn(this.closing.signal);
     if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, new Hooks(this.context)));
-    this.statistics.requests++;
     const { status, header, body } = await this.exchange(request);
     this.judge(request, { status, header });
     return { status, header, text: () => textOf(body) ?? '', json: () => parseDocument(body)?.value };

@@ -46,14 +46,9 @@ export class CookieJar {
   private readonly required: readonly string[];
 
   constructor(login: Omit<ResponseHead, 'status'>, url: string, sessionCookie?: string) {
-    this.store(changesIn(login, url), Number.POSITIVE_INFINITY);
+    this.update(login, url, Number.POSITIVE_INFINITY);
     this.required = [...this.cookies.keys()].filter((name) => name === (sessionCookie ?? name));
     this.lifetimes = this.required.map((name) => this.cookies.get(name)!.lifetime);
-  }
-
-  /** Applies the cookies of a later response. */
-  update(response: ResponseHead, url: string, now: number): void {
-    this.store(changesIn(response, url), now);
   }
 
   /** Whether some or all cookies that may be the session's have been deleted, or their replacements have expired. */
@@ -72,9 +67,10 @@ export class CookieJar {
     return [...this.cookies.values()].flatMap(({ value }) => [value, Buffer.from(value, 'latin1').toString()]);
   }
 
-  private store(changes: readonly Cookie[], now: number): void {
+  /** Applies the cookies of a response. */
+  update(response: Omit<ResponseHead, 'status'>, url: string, now: number): void {
     const { cookies } = this;
-    for (const cookie of changes) {
+    for (const cookie of changesIn(response, url)) {
       const { name, scope, lifetime } = cookie;
       if (lifetime <= 0 && cookies.get(name)?.scope === scope) cookies.delete(name);
       if (lifetime > 0 && (cookies.has(name) || cookies.size < MAX_COOKIES))

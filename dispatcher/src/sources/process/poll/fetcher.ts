@@ -1,5 +1,5 @@
 // What a kind of source must supply in order to be polled.
-import type { HttpServiceDefinition } from '../../kinds/http.js';
+import type { HttpServiceDefinition, HttpSourceDefinition } from '../../kinds/http.js';
 import type { Retention } from '../../kinds/kind.js';
 import type { BudgetQueue } from '../budget-queue.js';
 import { TEXT } from '../declared-body.js';
@@ -61,12 +61,7 @@ export interface Fetcher<Service extends PolledService = PolledService> extends 
   readonly queue: BudgetQueue;
   /** The options that limit the rate of requests, as the log names them. */
   readonly limitedBy: string;
-  readonly limits: {
-    readonly concurrency: number;
-    readonly maxUrls: number;
-    readonly grace: number;
-    readonly timeout: number;
-  };
+  readonly limits: Pick<HttpSourceDefinition, 'concurrency' | 'maxUrls' | 'grace' | 'timeout'>;
   /** The instance of the module, once a request has been sent. */
   readonly hooks?: Hooks | undefined;
   /** Creates that instance. */

@@ -101,11 +101,9 @@ export class Poller<Service extends PolledService> implements Spender {
         this.restorer.forget(poll);
       },
     });
-    this.restorer = new Restorer(fetcher, this.saved, this.table, {
+    this.restorer = new Restorer(fetcher, this.saved, this.table, this.results, {
       schedule: (poll) => this.schedule(poll),
       dequeue: (poll) => this.dequeue(poll),
-      deliver: (poll) => this.results.deliver(poll),
-      save: (poll, service) => this.results.save(poll, [service]),
       outdated: (poll) => this.isQueued(poll) && poll.due.start(OUTDATED_LATE),
     });
     this.clockWatch = new ClockWatch(fetcher.context, () => this.restorer.clockStepped());

@@ -1,13 +1,12 @@
 import { arePagesFor, type Fetcher, type PolledService } from './fetcher.js';
 import type { Origin, Poll } from './poll.js';
 import type { PollTable } from './poll-table.js';
+import type { Results } from './results.js';
 import { isExpired, type RestoredResult, type SavedResults } from './saved-results.js';
 
 interface Scheduler {
   schedule(poll: Poll): void;
   dequeue(poll: Poll): void;
-  deliver(poll: Poll): void;
-  save(poll: Poll, service: PolledService): void;
   /** The poll has a result that is too old to be shown as current. */
   outdated(poll: Poll): void;
 }
@@ -21,6 +20,7 @@ export class Restorer<Service extends PolledService> {
     private readonly fetcher: Fetcher<Service>,
     private readonly saved: SavedResults,
     private readonly table: PollTable<Service>,
+    private readonly results: Results,
     private readonly poller: Scheduler,
   ) {}
 
@@ -62,7 +62,7 @@ export class Restorer<Service extends PolledService> {
           result.pages[0]?.selectedFor ? { ...result, pages: [...poll.pages!, ...result.pages] } : result,
         );
       else if (result === undefined && (!poll.origin?.isRestored || saved.has(poll, service)))
-        this.poller.save(poll, service);
+        this.results.save(poll, [service]);
     }
     const { origin } = poll;
     if (!origin?.isRestored) return;
@@ -73,7 +73,7 @@ export class Restorer<Service extends PolledService> {
     const isFresh = !poll.isInvalidated && poll.dueAt > fetcher.context.clock.now();
     poll.succeededAt = isFresh ? poll.polledAt : undefined;
     if (isFresh) poll.delay = undefined;
-    if (isFresh || poll.delay !== undefined) this.poller.deliver(poll);
+    if (isFresh || poll.delay !== undefined) this.results.deliver(poll);
     else this.poller.outdated(poll);
   }
 
@@ -88,7 +88,7 @@ export class Restorer<Service extends PolledService> {
       poll.polledAt = hasExpired ? Number.NEGATIVE_INFINITY : Math.min(poll.polledAt, this.timeOf(origin));
       if (readers.size > 0 && poll.dueAt <= context.clock.now()) {
         poll.delay ??= statistics.reason('the result is overdue since a change of the clock');
-        this.poller.deliver(poll);
+        this.results.deliver(poll);
       }
       this.poller.schedule(poll);
     }

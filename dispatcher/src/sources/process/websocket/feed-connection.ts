@@ -13,7 +13,7 @@ import type { Client, ConnectionContext } from '../network/client.js';
 import { headOf, networkError } from '../network/transport.js';
 import { compileMatch } from '../pointer.js';
 import type { Pause } from '../rate-limit.js';
-import { type SourceContext, SourceError, Timeout } from '../source.js';
+import { SourceError, Timeout } from '../source.js';
 
 /** Time that a server has to answer the close frame, in ms. */
 const CLOSE_WITHIN = 1000;
@@ -53,8 +53,6 @@ export class FeedConnection {
   hasMessages = false;
   private socket: WebSocket | undefined = undefined;
   private hooks: Hooks | undefined = undefined;
-  private readonly definition: WebSocketSourceDefinition;
-  private readonly context: SourceContext;
   /** The messages that go before any further change of the topics. */
   private readonly outgoing: unknown[] = [];
   private lastId = 0;
@@ -78,8 +76,6 @@ export class FeedConnection {
   ) {
     const { definition, context } = client;
     const { open, ready, timeout } = definition;
-    this.definition = definition;
-    this.context = context;
     for (const message of open) this.outgoing.push(this.numbered(message));
     this.isReadyMessage = ready && compileMatch(ready);
     this.pacer = new Timeout(context.timers, () => this.guarded(() => this.send()));
@@ -96,24 +92,29 @@ export class FeedConnection {
   }
 
   private async connect(forModule: ConnectionContext): Promise<void> {
-    const { client, definition } = this;
+    const { client } = this;
     const send = (message: unknown) => {
       if (this.outgoing.push(message) > MAX_OUTGOING) this.fail('the module sends faster than "sendEvery" allows');
       this.wake();
     };
     this.hooks = await client.hooks({ ...forModule, send, fail: (problem) => this.fail(problem) });
-    await this.dial(definition.url, 0);
+    await this.dial(client.definition.url, 0);
   }
 
   private async dial(address: string, redirects: number): Promise<void> {
-    const { client, definition } = this;
+    const { client } = this;
     const request = await client.prepare({ method: 'GET', url: address, headers: {} }, this.hooks!);
     if (this.isClosed) return;
     const { 'sec-websocket-protocol': offered, ...headers } = request.headers;
-    const protocols = [...(definition.protocols ?? offered?.split(/\s*,\s*/) ?? [])];
+    const protocols = [...(client.definition.protocols ?? offered?.split(/\s*,\s*/) ?? [])];
     const url = new URL(request.url.replace(/^http/, 'ws'));
     // Pongs count against the message limit of some feeds, so they are paced like all other messages.
-    const options = { ...client.agents.optionsFor(url), headers, maxPayload: definition.maxBody, autoPong: false };
+    const options = {
+      ...client.agents.optionsFor(url),
+      headers,
+      maxPayload: client.definition.maxBody,
+      autoPong: false,
+    };
     this.request = request;
     this.socket = (client.context.io?.openSocket(url, protocols, options) ?? new WebSocket(url, protocols, options))
       .on('upgrade', (response) => client.keepCookies(request, headOf(response)))
@@ -177,7 +178,7 @@ export class FeedConnection {
   }
 
   private opened(request: SourceRequest): void {
-    const { ready, timeout, sendEvery } = this.definition;
+    const { ready, timeout, sendEvery } = this.client.definition;
     this.client.statistics.answered();
     this.client.upgraded(request);
     if (ready === undefined) this.loginTimeout.stop();
@@ -206,7 +207,7 @@ export class FeedConnection {
       .on('error', () => {})
       .terminate();
     const url = new URL(next.url.replace(/^http/, 'ws'));
-    for (const [name, value] of new URL(this.definition.url).searchParams)
+    for (const [name, value] of new URL(this.client.definition.url).searchParams)
       if (!url.searchParams.has(name)) url.searchParams.set(name, value);
     await client.queue.turn(this.closing.signal);
     client.statistics.requests++;
@@ -214,7 +215,7 @@ export class FeedConnection {
   }
 
   private heard(): void {
-    this.receivedAt = this.context.clock.now();
+    this.receivedAt = this.client.context.clock.now();
   }
 
   private pinged(data: Buffer): void {
@@ -227,7 +228,7 @@ export class FeedConnection {
     if (this.isClosed) return;
     this.heard();
     this.hasMessages = true;
-    this.context.trace?.('received', textOf(data) ?? `${data.length} bytes`);
+    this.client.context.trace?.('received', textOf(data) ?? `${data.length} bytes`);
     try {
       const document = this.hooks!.decode(data, isBinary ? BINARY : TEXT);
       if (document) this.handle(document);
@@ -239,7 +240,7 @@ export class FeedConnection {
 
   /** Handles a message that is not one JSON value. Some feeds send several, one per line. */
   private receivedOther(text: string | undefined): void {
-    const { keepalives, ping } = this.definition;
+    const { keepalives, ping } = this.client.definition;
     if (text !== undefined && (isKeepalive(text, keepalives) || text === ping)) return;
     const lines = text?.split('\n').filter((line) => line.trim() !== '') ?? [];
     const documents = lines.map((line) => parseDocument(Buffer.from(line)));
@@ -257,8 +258,8 @@ export class FeedConnection {
   }
 
   private checkSilence(): void {
-    const { silence } = this.definition;
-    const quiet = this.context.clock.now() - this.receivedAt;
+    const { silence } = this.client.definition;
+    const quiet = this.client.context.clock.now() - this.receivedAt;
     if (quiet >= silence) {
       this.fail(`no message for ${silence / 1000} s`);
       return;
@@ -271,8 +272,8 @@ export class FeedConnection {
     if (!this.isOpen) return;
     const { pong, outgoing } = this;
     const socket = this.socket!;
-    const { ping, silence, sendEvery } = this.definition;
-    const now = this.context.clock.now();
+    const { ping, silence, sendEvery } = this.client.definition;
+    const now = this.client.context.clock.now();
     // A configured ping is sent on a busy connection too, because some feeds close a connection without it.
     const isPingDue = now - Math.max(this.pingedAt, ping === undefined ? this.receivedAt : 0) >= silence / 3;
     if (pong !== undefined) {
@@ -284,7 +285,7 @@ export class FeedConnection {
       if (outgoing.length === 0 && !this.isLoggingIn && !isPingUrgent) {
         outgoing.push(...this.listener.nextMessages(this.hooks!, () => ++this.lastId));
       }
-      const isLogin = outgoing.length > 0 && this.openSent++ < this.definition.open.length;
+      const isLogin = outgoing.length > 0 && this.openSent++ < this.client.definition.open.length;
       let message = outgoing.shift();
       if (message === undefined) {
         if (!isPingDue) return;
@@ -295,7 +296,7 @@ export class FeedConnection {
       else {
         const data =
           typeof message === 'string' || message instanceof Uint8Array ? message : String(encodePart(message));
-        this.context.trace?.(
+        this.client.context.trace?.(
           'sent',
           isLogin ? 'a message of "open" (hidden)' : typeof data === 'string' ? data : `${data.length} bytes`,
         );
