@@ -12,7 +12,7 @@ import { needsUser, type Overflow, type ServiceDefinition } from '../routing/ser
 import { logHandlerFailure } from '../streams/delivery/handler-failures.js';
 import { BROADCAST, groupOf, type LaneOptions, PLAIN } from '../streams/delivery/lane.js';
 import { StreamMember } from '../streams/delivery/member.js';
-import { filterRefusal } from '../streams/relayed-filters.js';
+import { filterRefusal, ownFilterRefusal } from '../streams/relayed-filters.js';
 import type { Service } from '../streams/services.js';
 
 export interface SubscriptionLimits {
@@ -198,7 +198,7 @@ export class ClientAdmission implements Admission {
     if (group !== undefined && !role.allowsStream(code, fields.key, group))
       throw peer.forbiddenGroup('subscribe', code, group);
     const required = role.filterFor('subscribe', code, fields.key, group);
-    const refusal = filterRefusal(service, { code, params: fields.key }, required);
+    const refusal = filterRefusal(service, { code, params: fields.key }, required) ?? ownFilterRefusal(service, code, fields.filter);
     if (refusal !== undefined) throw refusal;
     const filter = this.filter(peer, fields.filter, required);
     const removals = fields.removals === true && filter?.usesOnlyKey === false;

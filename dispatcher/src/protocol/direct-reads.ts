@@ -7,7 +7,7 @@ import { isReadAsCall } from '../streams/answers/call-rules.js';
 import { BROADCAST } from '../streams/delivery/lane.js';
 import { passes } from '../streams/delivery/visible-keys.js';
 import type { Registry } from '../streams/registry.js';
-import { filterRefusal } from '../streams/relayed-filters.js';
+import { filterRefusal, ownFilterRefusal } from '../streams/relayed-filters.js';
 import { isTombstone } from '../streams/retained/tombstones.js';
 import type { Service } from '../streams/services.js';
 import { admitRead } from './user-limits.js';
@@ -99,6 +99,7 @@ export class DirectReads {
     if (this.core.bulkTasks.behind || service.subscribers >= limits.maxSubscribers) return false;
     if (params.length > limits.maxParams) return false;
     if (filterRefusal(service, { code, params }, principal.role.filterFor('subscribe', code, params))) return false;
+    if (ownFilterRefusal(service, code, filter)) return false;
     const handler = returnHandlers[0];
     return (handler === BROADCAST || handler === 'latest') && principal.role.allowsStream(code, params);
   }

@@ -1,9 +1,10 @@
-// The tests of a role's filter that `check` cannot make. An edge learns the body of a relayed service only at run time,
+// The tests of a filter that `check` cannot make. An edge learns the body of a relayed service only at run time,
 // and any dispatcher learns only from a provider's responses that their attributes are copies of fields.
 import { TrunklineError } from '@trunkline/proto';
 import { RecentMap } from '../access/recent-map.js';
 import { removedRead, unsetRead } from '../bodies/removed-reads.js';
 import { type FieldRead, fieldReadsOf } from '../filters/field-reads.js';
+import { needsAttributes } from '../filters/needs-attributes.js';
 import type { Upstream } from '../providers/upstream.js';
 import { revoke } from './delivery/announcements.js';
 import { groupOf } from './delivery/lane.js';
@@ -24,6 +25,18 @@ function readsOf(roleFilter: string): readonly FieldRead[] {
   return reads;
 }
 
+const matchesNothing = (service: Service, code: number, filter: string): boolean =>
+  (service.definition.lacksAttributes ?? service.factsOf(code)?.lacksAttributes) === true && needsAttributes(filter);
+
+const noAttributes = (code: number): string =>
+  `can never match, because the source of service ${code} sets no attributes; read body instead of attrs`;
+
+/** Returns an error if a subscriber's own filter needs an attribute that the responses of a service cannot have. */
+export function ownFilterRefusal(service: Service, code: number, filter: string): TrunklineError | undefined {
+  if (!matchesNothing(service, code, filter)) return undefined;
+  return new TrunklineError('FILTER_INVALID', `the filter ${noAttributes(code)}`);
+}
+
 /** Returns an error if the filter of a role depends on a field or attribute that the responses of a stream cannot have. */
 export function filterRefusal(
   service: Service,
@@ -36,7 +49,9 @@ export function filterRefusal(
     return new TrunklineError('FORBIDDEN', `the role's filter reads ${message}`);
   };
   const facts = service.factsOf(code);
-  const unset = facts?.lacksAttributes && unsetRead(readsOf(roleFilter), `service ${code}`);
+  const unset = matchesNothing(service, code, roleFilter)
+    ? noAttributes(code)
+    : facts?.lacksAttributes && unsetRead(readsOf(roleFilter), `service ${code}`);
   if (unset) return refuse(unset, `an attribute that service ${code} does not set`);
   const boundary = service.boundary ?? reportedBoundary(facts);
   if (boundary === undefined) return undefined;
@@ -68,7 +83,7 @@ export function reviewRoleFilters(stream: Stream): void {
         member.params,
         groupOf(options, isGroup),
       );
-      const refusal = filterRefusal(service, stream, roleFilter);
+      const refusal = filterRefusal(service, stream, roleFilter) ?? ownFilterRefusal(service, code, options.filter!.text);
       if (refusal !== undefined) revoke(member, { code: refusal.code, message: refusal.message });
     }
   }
