@@ -198,7 +198,8 @@ export class ClientAdmission implements Admission {
     if (group !== undefined && !role.allowsStream(code, fields.key, group))
       throw peer.forbiddenGroup('subscribe', code, group);
     const required = role.filterFor('subscribe', code, fields.key, group);
-    const refusal = filterRefusal(service, { code, params: fields.key }, required) ?? ownFilterRefusal(service, code, fields.filter);
+    const refusal =
+      filterRefusal(service, { code, params: fields.key }, required) ?? ownFilterRefusal(service, code, fields.filter);
     if (refusal !== undefined) throw refusal;
     const filter = this.filter(peer, fields.filter, required);
     const removals = fields.removals === true && filter?.usesOnlyKey === false;

@@ -83,7 +83,8 @@ export function reviewRoleFilters(stream: Stream): void {
         member.params,
         groupOf(options, isGroup),
       );
-      const refusal = filterRefusal(service, stream, roleFilter) ?? ownFilterRefusal(service, code, options.filter!.text);
+      const refusal =
+        filterRefusal(service, stream, roleFilter) ?? ownFilterRefusal(service, code, options.filter!.text);
       if (refusal !== undefined) revoke(member, { code: refusal.code, message: refusal.message });
     }
   }

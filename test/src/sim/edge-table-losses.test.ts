@@ -34,7 +34,7 @@ async function chain(...[a, b, c]: string[]) {
     runs.at(-1)!.end({ code: 'REFUSED', retryable: true });
     return system.wait(5000);
   };
-  return { system, read, send, complete, restart };
+  return { system, runs, read, send, complete, restart };
 }
 
 for (const when of ['before', 'during'] as const) {
@@ -78,4 +78,39 @@ test('the marker of a run that an edge has rejoined midway neither deletes its r
   await restart();
   await complete('y', 'z');
   assert.deepEqual(await read('c'), ['accepted', 'live', 'y', 'z']);
+});
+
+for (const keeps of [
+  ['none', 'lastPerKey', 'lastPerKey'],
+  ['last', 'lastPerKey', 'lastPerKey'],
+  ['none', 'none', 'lastPerKey'],
+]) {
+  for (const rows of [[], ['x', 'y']]) {
+    test(`a table of ${rows.length} rows is complete after a link has lost only its marker (${keeps})`, async () => {
+      const { system, runs, read, complete } = await chain(...keeps);
+      await read('a');
+      const table = system.client('c').client.table(1);
+      await system.wait(2000);
+      for (const key of rows) runs[0]!.respond({ key }, { key });
+      await system.wait(1000);
+      system.network.block('a', 'b');
+      await complete();
+      assert.notEqual(table.status, 'live');
+      system.network.unblock('a', 'b', true);
+      await system.wait(5000);
+      assert.deepEqual([table.status, [...table.keys()]], ['live', rows]);
+    });
+  }
+}
+
+test('an edge that opens an empty table after its marker is complete, unless another run has begun', async () => {
+  for (const hasRestarted of [false, true]) {
+    const { system, read, complete, restart } = await chain('none', 'lastPerKey', 'lastPerKey');
+    await read('a');
+    await complete();
+    if (hasRestarted) await restart();
+    const table = system.client('c').client.table(1);
+    await system.wait(5000);
+    assert.equal(table.status === 'live', !hasRestarted);
+  }
 });

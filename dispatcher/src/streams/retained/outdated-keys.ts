@@ -1,6 +1,7 @@
 import { Flag, joinBytes, Timer, type TimerOwner, Type } from '@trunkline/proto/internal';
 import type { Upstream } from '../../providers/upstream.js';
 import { relaysOf, sendToRelay } from '../delivery/announcements.js';
+import type { Joining } from '../delivery/joining.js';
 import { reportUnknownGap } from '../status/continuity.js';
 import type { Stream } from '../stream.js';
 import { tombstone } from './tombstones.js';
@@ -9,6 +10,7 @@ import { tombstone } from './tombstones.js';
 const MAX_BATCH = 1000;
 /** A handler may send further keys after its marker, so outdated keys stay until none has come for this long, in ms. */
 export const SETTLED_AFTER = 200;
+const MARKER = { type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END };
 
 /** For each provider of a merged stream, the stream's last loss at the time of its marker. */
 const markedAfter = new WeakMap<Upstream, number>();
@@ -108,8 +110,17 @@ function deleteOutdated(stream: Stream, keys: readonly string[]): void {
 
 function passMarker(stream: Stream): void {
   if (lacksRemovals(stream)) return;
-  for (const relay of relaysOf(stream))
-    sendToRelay(relay, { type: Type.RESPONSE, flags: Flag.SNAPSHOT | Flag.SNAPSHOT_END });
+  if (!stream.isTable) stream.ensureContinuity().markedAt = stream.sequence;
+  for (const relay of relaysOf(stream)) sendToRelay(relay, MARKER);
+}
+
+/**
+ * Sends the marker again to a relay that has all responses but may have missed it, because it takes no sequence number.
+ * A table reports its completeness with LOAD instead.
+ */
+export function repeatMarker({ member, resumption: { kind, after }, isPartial }: Joining): void {
+  const hasAll = !isPartial && (kind === 'resumed' || kind === 'fresh');
+  if (member.isRelay && hasAll && after <= member.lane.stream.continuity.markedAt) sendToRelay(member, MARKER);
 }
 
 /** A key that was evicted gets no tombstone if a new run omits it, so subscribers that still hold one need a gap. */

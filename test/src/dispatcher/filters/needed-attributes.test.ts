@@ -34,8 +34,6 @@ test('a filter needs attributes only if a message without any cannot match', asy
   assert.deepEqual([...NEEDING, ...MATCHING, 'attrs.x =='].filter(needsAttributes), NEEDING);
 });
 
-
-
 for (const address of [CENTRE, EDGE]) {
   test(`${address === EDGE ? 'an edge' : 'a dispatcher'} refuses such a filter for a source that sets no attributes`, async () => {
     const endsOf = async (options: object, filter: string, roleFilter?: string) => {
