@@ -1,5 +1,6 @@
 // Plain HTTP clients with keep-alive. Behind a load balancer, they never retry. Without one, they imitate its health
 // checks and retries.
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { request as secureRequest } from 'node:https';
@@ -19,7 +20,8 @@ const limitOf = (path: string) => (Number(/timeout=(\d+)s/.exec(path)?.[1] ?? 10
 /** Shared, because clients that give up need a new connection for every request. */
 const tls = { secureContext: createSecureContext() };
 
-/** The health of each dispatcher, from 0 (ready and in the cluster) to 2 (down). */
+const DOWN = 2;
+/** The health of each dispatcher, from 0 (ready and in the cluster) to `DOWN`. */
 const health = new Map<string, number>();
 
 async function send(app: App, host: string, path: string, timeout: number, body?: unknown, key?: string) {
@@ -41,7 +43,7 @@ async function checkHealth(app: App, host: string): Promise<never> {
   health.set(host, 0);
   for (; ; await sleep(1000)) {
     const response = await send(app, host, '/readyz?cluster', 2000).catch(() => undefined);
-    health.set(host, response === undefined ? 2 : Number(response.resume().statusCode !== 200));
+    health.set(host, response === undefined ? DOWN : Number(response.resume().statusCode !== 200));
   }
 }
 
@@ -49,6 +51,13 @@ function balance(app: App, path: string, hosts = app.settings.dispatchers): stri
   if (app.settings.balancer) return [app.settings.balancer];
   for (const host of hosts) if (!health.has(host)) void checkHealth(app, host);
   return app.rotation(path.split('?')[0]!, hosts).sort((a, b) => health.get(a)! - health.get(b)!);
+}
+
+/** Returns any dispatcher that answers its health check, even with an error. Without one, all are candidates. */
+export function randomHost(hosts: readonly string[]): string {
+  const answering = hosts.filter((host) => health.get(host) !== DOWN);
+  const candidates = answering.length > 0 ? answering : hosts;
+  return candidates[randomInt(candidates.length)]!;
 }
 
 interface CallOptions {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { App, Workload } from '../app/app.js';
-import { call } from '../app/http.js';
+import { call, randomHost } from '../app/http.js';
 import { newId, record, repeat } from '../app/record.js';
 
 const CODE = 1091;
@@ -22,7 +22,7 @@ interface Order {
 async function place(app: App, order: Order): Promise<string | Error> {
   const { commandsTo } = app.settings;
   for (const end = Date.now() + PERSISTENCE_MS; ; await sleep(RETRY_MS)) {
-    const options = { hosts: [commandsTo[randomInt(commandsTo.length)]!], key: () => order.id, patienceMs: 8000 };
+    const options = { hosts: [randomHost(commandsTo)], key: () => order.id, patienceMs: 8000 };
     try {
       return JSON.stringify((await call(app, '/services/retried-orders/request?timeout=20s', order, options)).body);
     } catch (error) {
