@@ -266,13 +266,18 @@ test('a consumer without a group does not run a duplicate whose acknowledgement 
 
 test('an expired job of a consumer without a group becomes a dead letter after a crash has prevented that', async () => {
   const { publish, system, start, restart, deadLetters } = await startLoner({ deadLetter: RING });
+  const { server } = system;
+  const startedAt = server.runtime.time;
   await publish('a1', { ttlMs: 10 });
   await publish('b1');
   await system.advance(100);
-  system.server.disk.behaviour.flush = [2000, 2000];
+  server.disk.behaviour.flush = [2000, 2000];
   const { started, ack } = await start();
   await ack('b1');
-  system.server.disk.behaviour.flush = [1, 1];
+  server.disk.behaviour.flush = [1, 1];
+  server.disk.crash(0);
+  // The date stands still by itself. The next process would take that for a clock that was set back before the expiry.
+  server.date += server.runtime.time - startedAt;
   await restart();
   assert.deepEqual([started(), await deadLetters()], ['b1', [1]]);
 });

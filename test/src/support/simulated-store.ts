@@ -62,9 +62,11 @@ export class SimulatedDisk {
     return new SimulatedStore(this);
   }
 
-  /** Simulates a crash of the process that holds the store. Pending operations never settle. */
-  crash(): void {
-    const reached = Math.floor(this.random.next() * (this.pending.length + 1));
+  /**
+   * Simulates a crash of the process that holds the store. Pending operations never settle.
+   * @param reached The number of pending commits that survive.
+   */
+  crash(reached = Math.floor(this.random.next() * (this.pending.length + 1))): void {
     for (const { commit } of this.pending.slice(0, reached)) {
       if (!this.fits(commit)) break;
       this.image.apply(commit);
