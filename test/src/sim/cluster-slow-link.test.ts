@@ -146,6 +146,25 @@ test('events that overload the link to a node delay only their own stream, which
   assert.deepEqual([subscription.state, received + missed], ['live', sent]);
 });
 
+for (const load of [1.5, 3, 5]) {
+  test(`answers that begin to load the link to a node ${load} times do not make its streams late`, async () => {
+    const { system, useOthers } = await shareLink({ serves: 'calls', deadline: '1m' }, () => new Uint8Array(60_000));
+    const { client } = system.client('b');
+    let [sent, received, longest] = [0, 0, 0];
+    const subscription = client.subscribe(3);
+    await system.wait(1000);
+    subscription.on('message', () => received++);
+    const pause = 200 / load;
+    for (let step = 0; step * pause < 15_000; step++, sent++) {
+      client.request(1, { params: step, timeoutMs: 4000 }).catch(() => {});
+      useOthers();
+      await system.wait(pause);
+      longest = Math.max(longest, (sent - received) * pause);
+    }
+    assert.ok(longest < 3000, `an event was ${longest} ms late`);
+  });
+}
+
 test('a large snapshot lets calls pass once its link has proved slow', async () => {
   const RING = 400;
   const { system, outcomes, useOthers } = await shareLink(

@@ -15,6 +15,13 @@ import type { Subscriber } from './recipient.js';
 const REVIEW = 10_000;
 /** Time without a backlog after which the answers to a node are no longer paced, in ms. */
 const NODE_CALM = 10_000;
+/**
+ * Delay of the link to a node at which its answers are paced, in ms. Until the delay is noticed, it grows by a multiple
+ * of this, and the node's streams wait behind the answers.
+ */
+const NODE_TOLERANCE = 250;
+/** Age of a backlog of answers to a node that is worth a warning, in ms. A short pause of the node also starts the pacing. */
+const NODE_WARNING = 1000;
 const WARNING_PAUSE = 60_000;
 /** Other responses are not paced and can fill the link, so answers may always take this fraction of their bytes. */
 const MIN_SHARE = 1 / 2;
@@ -68,7 +75,7 @@ export class LateAnswers {
   ) {
     this.probe = new OverloadProbe(peer.session, peer.core);
     if (peer.principal === NODE) {
-      this.delay = new LinkDelay(peer.session, peer.core);
+      this.delay = new LinkDelay(peer.session, peer.core, DELAY_MARK, NODE_TOLERANCE);
       // The port measures the round trip while the link is still empty.
       this.port = new PacedPort(peer.session, peer.core, peer);
     }
@@ -155,6 +162,11 @@ export class LateAnswers {
       if (member !== undefined) this.adopt(member, request, this.startOf(request));
     }
     peer.drain();
+    if (this.delay === undefined) this.warn();
+  }
+
+  private warn(): void {
+    const { session, core } = this.peer;
     if (!this.warnings.allows()) return;
     core.log.warn(
       { client: session.peer.name, address: session.link.label },
@@ -179,7 +191,9 @@ export class LateAnswers {
     if (outbox === undefined) {
       if (!peer.waiting) probe.reset();
     } else if (this.delay !== undefined) {
-      if (peer.core.roughNow() - this.lastBacklogAt >= NODE_CALM) this.stop(outbox);
+      const now = peer.core.roughNow();
+      if (outbox.bytes > 0 && now - outbox.waitingSince > NODE_WARNING) this.warn();
+      if (now - this.lastBacklogAt >= NODE_CALM) this.stop(outbox);
     } else if (!outbox.waiting) this.stop(outbox);
     else if (peer.core.roughNow() >= this.reviewAt) {
       this.reviewAt = peer.core.roughNow() + REVIEW;

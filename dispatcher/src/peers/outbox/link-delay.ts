@@ -25,6 +25,8 @@ export class LinkDelay {
     private readonly core: Core,
     /** The `sequence` of the marks. */
     private readonly mark = DELAY_MARK,
+    /** Applies once the round trip is known, in ms. */
+    private readonly tolerance = TOLERANCE,
   ) {}
 
   /** Omits the MARK with which a link that has carried nothing is measured. */
@@ -36,7 +38,8 @@ export class LinkDelay {
   check(): boolean {
     const { session, roundTrip } = this;
     const now = this.core.roughNow();
-    if (!this.isAnswered) return now - this.sentAt > TOLERANCE + (Number.isFinite(roundTrip) ? roundTrip : 0);
+    if (!this.isAnswered)
+      return now - this.sentAt > (Number.isFinite(roundTrip) ? roundTrip + this.tolerance : TOLERANCE);
     if (now - this.sentAt < MARK_PAUSE || session.bytesOut - this.markedBytes < MARK_BYTES) return false;
     this.isAnswered = false;
     this.sentAt = now;
