@@ -11,20 +11,21 @@ export function linkProblems({ cluster, nodeServices }: AdminContext, at: Moment
   if (cluster === undefined || nodeServices === undefined) return [];
   const { senders } = nodeServices;
   const problems: Trouble[] = [];
-  const add = (since: number | undefined, target: string, backlog: string, advice: string) => {
+  const add = (since: number | undefined, target: string, state: string, advice: string) => {
     if (since === undefined || at.now - since < STANDING_MS) return;
-    const text = `the link to ${target} is overloaded, with a backlog of ${backlog}`;
+    const text = `the link to ${target} is overloaded, ${state}`;
     const command = 'trunkline nodes';
     problems.push({ kind: 'link', text, since: dateOf(since, at), subscribers: 0, messages: 0, advice, command });
   };
   for (const { node } of cluster.nodes()) {
     const { bytes, count, since } = senders.stateOf(node);
     const advice = `Posts and pushed events arrive faster than the link carries them, or than node ${node} reads them. Send less, send them to node ${node} directly, or add bandwidth.`;
-    add(since, `node ${node}`, `${bytesText(bytes)} in ${counted(count, 'post')}`, advice);
+    const backlog = `with a backlog of ${bytesText(bytes)} in ${counted(count, 'post')}`;
+    add(since, `node ${node}`, count === 0 ? 'and has just refused posts' : backlog, advice);
   }
   const { bytes, since } = senders.logState;
   const advice =
     'Messages for replicated queues arrive faster than the link carries them to the log. Publish less, or add bandwidth.';
-  add(since, 'NATS', bytesText(bytes), advice);
+  add(since, 'NATS', `with a backlog of ${bytesText(bytes)}`, advice);
   return problems;
 }

@@ -138,12 +138,14 @@ export class LinkSender {
   private readonly lanes: readonly Lane[];
   private isSending = false;
   private submitted = 0;
+  /** The overload that last made the link refuse cargo, and when it did. */
+  private refused: { readonly since: number; readonly at: number } | undefined = undefined;
 
   /** @param hasLink Without a link, nothing waits here, so that each sender learns at once what has become of the node. */
   constructor(
     private readonly core: Core,
     private readonly hasLink: () => boolean,
-    maxDelay: number,
+    private readonly maxDelay: number,
   ) {
     this.lanes = Array.from(
       { length: SIZE_CLASSES.length + 1 },
@@ -165,6 +167,17 @@ export class LinkSender {
 
   get transitBytes(): number {
     return this.lanes.reduce((sum, { window }) => sum + window.bytes, 0);
+  }
+
+  /** Time since which the link has been overloaded. Refusals can empty the backlog for a moment, which ends no overload. */
+  get overloadedSince(): number | undefined {
+    const { refused, since, now } = this;
+    if (refused === undefined || now - refused.at >= this.maxDelay) return since;
+    return refused.since;
+  }
+
+  noteRefusal(): void {
+    this.refused = { since: this.overloadedSince ?? this.now, at: this.now };
   }
 
   noteRoundTrip(ms: number): void {
@@ -195,7 +208,7 @@ export class LinkSender {
     lane.backlog.add(turn.code, turn.bytes, now);
     this.backlog.bytes += turn.bytes;
     this.backlog.count++;
-    this.since ??= now;
+    this.since ??= this.overloadedSince ?? now;
     lane.turns.push(turn);
     this.send();
     return turn;
@@ -204,7 +217,7 @@ export class LinkSender {
   /** Like `submit`, for a post whose sender has already left. */
   resubmit(cargo: Cargo): Turn {
     const turn = new Turn(this, this.laneOf(cargo), cargo, this.now, ++this.submitted);
-    this.since ??= this.now;
+    this.since ??= this.overloadedSince ?? this.now;
     this.addAbandoned(turn);
     return turn;
   }

@@ -47,6 +47,7 @@ export class LinkSenders {
       (sender.backlog.count === 0 || this.memoryOf((each) => each.backlog) < core.memory.share(BACKLOG_SHARE))
     )
       return undefined;
+    sender.noteRefusal();
     const limit = isLate ? '"cluster.maxLinkDelay"' : 'its share of memory.limit';
     const cause = `the backlog of the link to node ${resolve(role)} has reached ${limit}`;
     core.failures.note('limit', cause, cargo.code, count);
@@ -83,6 +84,6 @@ export class LinkSenders {
 
   stateOf(node: string): LinkState {
     const sender = this.senders.get(node);
-    return { bytes: sender?.waitingBytes ?? 0, count: sender?.waitingCount ?? 0, since: sender?.since };
+    return { bytes: sender?.waitingBytes ?? 0, count: sender?.waitingCount ?? 0, since: sender?.overloadedSince };
   }
 }

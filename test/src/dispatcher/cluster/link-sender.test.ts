@@ -249,6 +249,24 @@ test('the bound refuses only the service whose backlog is too long, until that h
   assert.equal(link.refusal(1), undefined);
 });
 
+test('an overload outlasts a backlog that refusals have emptied, and ends without further refusals', () => {
+  const link = new ModelLink(400);
+  const state = () => link.senders.stateOf('a');
+  for (let count = 0; count < 10; count++) link.post(1, 200 * KB);
+  link.run(2200);
+  assert.equal(link.refusal(1)?.code, 'LIMIT_EXCEEDED');
+  link.rate = 100 * KB;
+  link.run(1000);
+  assert.deepEqual(state(), { bytes: 0, count: 0, since: 0 });
+  link.rate = 400;
+  for (let count = 0; count < 200; count++) link.post(1, 200 * KB);
+  link.run(1500);
+  assert.equal(state().since, 0);
+  link.rate = 100 * KB;
+  link.run(2000);
+  assert.deepEqual(state(), { bytes: 0, count: 0, since: undefined });
+});
+
 test('the bound does not refuse small posts for the backlog of large ones', () => {
   const link = new ModelLink(1000);
   for (let count = 0; count < 4; count++) link.post(1, 3 * MIB);
