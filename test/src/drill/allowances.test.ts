@@ -51,6 +51,16 @@ test('a central dispatcher keeps a subscription only for 60 seconds after losing
   assert.equal(remaining('end', 3700), 50);
 });
 
+test('a second run is dated by its time, in whichever order the runs have been reported', () => {
+  const runs = (...seconds: number[]) =>
+    broken('fixed-home', 'kinds/resent-call', [
+      [90, 'called'],
+      ...event('token expiry'),
+      ...seconds.map((second): Step => [second, 'processed']),
+    ]);
+  assert.deepEqual([runs(99, 101), runs(101, 99), runs(98, 99), runs(99, 98), runs(99, 99)], [0, 0, 1, 1, 1]);
+});
+
 test('no event may lose a confirmed post', () => {
   for (const name of ['kill node', 'freeze node', 'silence NATS-NATS servers']) {
     const steps: Step[] = [...event(name, 'node2'), [100, 'confirmed', { id: 1, dueMs: 0 }]];

@@ -212,12 +212,15 @@ const isDefect = ({ error = '' }: Violation): boolean => /^(Error: )?\S+ 500\b|S
 
 /** Returns the runs of jobs and calls that ran again later. */
 export function repeated(ledger: Ledger): Violation[] {
+  // The entries of different processes do not reach the ledger in the order of their times.
+  const lastRun = (run: Entry) =>
+    ledger.history(run).reduce((last, each) => (each.type === 'processed' && each.at >= last.at ? each : last), run);
   return ledger
     .all('processed')
-    .filter((entry) => ledger.last('processed', entry) !== entry)
+    .filter((entry) => lastRun(entry) !== entry)
     .map((entry) => {
       // The cause lies between the runs, and may be an event that began after the first.
-      const again = ledger.last('processed', entry)!;
+      const again = lastRun(entry);
       const at = ledger.eventAt(entry.at + CALM_MS).isGraceful ? again.at : Math.min(again.at, entry.at + CALM_MS);
       const detail = `ran at ${entry.process}, and again at ${again.process}`;
       // A call that a silent link has held can be moved before its first run.
