@@ -260,7 +260,7 @@ async def test_an_invalidation_outlasts_an_outage(start_dispatcher, monkeypatch,
 @in_loop
 async def test_announced_runs_go_first_and_awaited_ones_are_exempt_from_the_limit():
     limit, started = RunLimit(), []
-    schedules = [Schedule(limit, math.inf) for _ in range(7)]
+    schedules = [Schedule(limit, math.inf, service=1) for _ in range(7)]
 
     async def run(number):
         started.append((number, *await schedules[number].begin_run()))

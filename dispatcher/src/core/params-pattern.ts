@@ -13,7 +13,7 @@ const MAX_VALUES = 32;
  */
 export type ParamValues = ReadonlyMap<string, readonly number[]>;
 
-/** Scalars are compared as text, so that `"7"` does not miss `7` in a service without a schema. */
+/** Scalars are compared as loose text, so that `"7"` does not miss `7`, nor `Ada` a request that a schema has lowercased. */
 function collect(value: unknown, path: string, values: Map<string, number[]>): void {
   if (value === undefined || (values.size === MAX_VALUES && !values.has(path))) return;
   if (isObject(value)) {
@@ -22,20 +22,30 @@ function collect(value: unknown, path: string, values: Map<string, number[]>): v
   }
   // A schema can add defaults to the objects in a list, so such a list says nothing.
   if (Array.isArray(value) && value.some(isContainer)) return;
-  const hash = hashOf(String(value));
+  const hash = hashOf(String(value).trim().toLowerCase());
   const hashes = values.getOrInsert(path, []);
   if (!hashes.includes(hash)) hashes.push(hash);
 }
 
-/** Returns the values of one request in all its forms, or of a pattern. */
-export function valuesOf(...forms: readonly unknown[]): ParamValues {
+/** Returns the values of a pattern. */
+export function valuesOf(pattern: unknown): ParamValues {
   const values = new Map<string, number[]>();
-  for (const form of forms) collect(form, '', values);
+  collect(pattern, '', values);
   return values;
 }
 
-/** Like `valuesOf`, for encoded params with one character per byte. Params that are not JSON have no values. */
-export const valuesOfKeys = (...keys: readonly string[]): ParamValues => valuesOf(...keys.map(decodedOrAbsent));
+const NULL = hashOf('null');
+
+/** Returns the values of one request in all its forms. A null counts as absent, because it often stands for "any". */
+export function valuesOfRequest(...forms: readonly unknown[]): ParamValues {
+  const values = new Map<string, number[]>();
+  for (const form of forms) collect(form, '', values);
+  for (const [path, hashes] of values) if (hashes.includes(NULL)) values.delete(path);
+  return values;
+}
+
+/** Like `valuesOfRequest`, for encoded params with one character per byte. Params that are not JSON have no values. */
+export const valuesOfKeys = (...keys: readonly string[]): ParamValues => valuesOfRequest(...keys.map(decodedOrAbsent));
 
 function decodedOrAbsent(key: string): unknown {
   try {

@@ -1,7 +1,7 @@
 // Applies the params of an invalidation to results that several requests share, and that are stored by an ID.
 import { decodeParams, keyBytes } from '@trunkline/proto/internal';
 import { isObject } from '../options/json.js';
-import { selects, valuesOf } from './params-pattern.js';
+import { selects, valuesOf, valuesOfRequest } from './params-pattern.js';
 
 /** Beyond this number of IDs, a pattern counts as partial. */
 const MAX_IDS = 256;
@@ -38,7 +38,7 @@ export function selectedIds(pattern: unknown, idOf: IdOf): Set<string> | undefin
 
 /** Whether a pattern selects a request, or one that could share its result because it differs only in unused params. */
 export function selectsResult(pattern: unknown, params: unknown, idOf: IdOf): boolean {
-  const values = valuesOf(params);
+  const values = valuesOfRequest(params);
   if (selects(valuesOf(pattern), values)) return true;
   if (!isObject(pattern) || !isObject(params)) return idOf(pattern) === idOf(params);
   const differing = Object.entries(pattern).filter(([name, value]) => !selects(valuesOf({ [name]: value }), values));

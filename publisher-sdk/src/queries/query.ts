@@ -1,4 +1,4 @@
-import { payload, Timer, TrunklineError, Type } from '@trunkline/proto/internal';
+import { payload, Timer, TrunklineError, Type, warnOnce } from '@trunkline/proto/internal';
 import type { ProviderSubscription } from '../provider-subscription.js';
 import { retryUnlessRefused } from '../retried-failure.js';
 import type { Runnable } from './run-limit.js';
@@ -40,6 +40,10 @@ export class Query implements Runnable {
     private readonly interval: number,
   ) {}
 
+  get service(): object {
+    return this.subscription.registration;
+  }
+
   /** Handles OUTDATED. */
   outdated(token: number): void {
     this.token = token;
@@ -65,7 +69,12 @@ export class Query implements Runnable {
     } else if (this.due === 'no') {
       this.schedule('safety');
       this.subscription.peer.timers.start(this.timer, this.interval);
-    } else this.schedule('announced');
+    } else if (this.due === 'safety') {
+      const { peer, code } = this.subscription;
+      const text = `the safety reruns of service ${code} cannot keep their interval: raise rerunMs, or make the query faster`;
+      warnOnce(peer.log, `reruns ${code}`, { service: code }, text);
+      this.schedule('announced');
+    }
   }
 
   async run(): Promise<void> {

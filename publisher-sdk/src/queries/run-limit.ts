@@ -4,25 +4,39 @@ const MAX_RUNS = 4;
 const MAX_SAFETY_RUNS = 2;
 
 export interface Runnable {
+  /** The same object for all streams of one `provideQuery`. */
+  readonly service: object;
   /** Resolves when the run has ended. Never rejects. */
   run(): Promise<void>;
+}
+
+type Queue = 'announced' | 'safety';
+
+/** The waiting queries and the runs of one service. */
+interface Share extends Record<Queue, Set<Runnable>> {
+  runs: number;
 }
 
 /** @internal */
 export type RunLimits = Readonly<Record<'queries' | 'authorizers', RunLimit>>;
 
-/** @internal Limits the runs of a provider's queries that no command or new subscriber waits for. */
+/**
+ * @internal Limits the runs of a provider's queries that no command or new subscriber waits for. The services take turns,
+ * and one without a run in progress may exceed the limit, so that a blocked query does not stop the others.
+ */
 export class RunLimit {
-  private readonly announced = new Set<Runnable>();
-  private readonly safety = new Set<Runnable>();
+  /** The service whose turn is next comes first. */
+  private readonly shares = new Map<object, Share>();
   private runs = 0;
   private safetyRuns = 0;
   private isScheduled = false;
 
   /** Adds a query to a queue, or moves it from the other one. */
-  add(query: Runnable, queue: 'announced' | 'safety'): void {
-    this[queue === 'safety' ? 'announced' : 'safety'].delete(query);
-    this[queue].add(query);
+  add(query: Runnable, queue: Queue): void {
+    const share = this.shares.get(query.service) ?? { announced: new Set(), safety: new Set(), runs: 0 };
+    this.shares.set(query.service, share);
+    share[queue === 'safety' ? 'announced' : 'safety'].delete(query);
+    share[queue].add(query);
     if (this.isScheduled) return;
     this.isScheduled = true;
     // The invalidations that arrive together then cause one run.
@@ -33,26 +47,38 @@ export class RunLimit {
   }
 
   delete(query: Runnable): void {
-    this.announced.delete(query);
-    this.safety.delete(query);
+    const share = this.shares.get(query.service);
+    share?.announced.delete(query);
+    share?.safety.delete(query);
   }
 
   private startRuns(): void {
-    while (this.runs < MAX_RUNS) {
-      const isSafety = this.announced.size === 0;
-      const [query] = isSafety ? this.safety : this.announced;
-      if (query === undefined || (isSafety && this.safetyRuns === MAX_SAFETY_RUNS)) return;
-      this.delete(query);
-      this.count(isSafety, 1);
-      void query.run().then(() => {
-        this.count(isSafety, -1);
-        this.startRuns();
-      });
-    }
+    for (const [service, { announced, safety, runs }] of this.shares)
+      if (announced.size + safety.size + runs === 0) this.shares.delete(service);
+    while (this.startNext('announced') || this.startNext('safety'));
   }
 
-  private count(isSafety: boolean, change: 1 | -1): void {
+  private startNext(queue: Queue): boolean {
+    const isFull = this.runs >= MAX_RUNS || (queue === 'safety' && this.safetyRuns >= MAX_SAFETY_RUNS);
+    for (const [service, share] of this.shares) {
+      const [query] = share[queue];
+      if (query === undefined || (isFull && (share.runs > 0 || queue === 'safety'))) continue;
+      this.shares.delete(service);
+      this.shares.set(service, share);
+      share[queue].delete(query);
+      this.count(share, queue, 1);
+      void query.run().then(() => {
+        this.count(share, queue, -1);
+        this.startRuns();
+      });
+      return true;
+    }
+    return false;
+  }
+
+  private count(share: Share, queue: Queue, change: 1 | -1): void {
+    share.runs += change;
     this.runs += change;
-    if (isSafety) this.safetyRuns += change;
+    if (queue === 'safety') this.safetyRuns += change;
   }
 }

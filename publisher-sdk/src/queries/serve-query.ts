@@ -72,6 +72,8 @@ export function serveTableQuery(
 ): Promise<void> {
   const call = table as TableCall;
   return serve(call.subscription, setup, async (rows) => {
+    if (typeof Object(rows)[Symbol.iterator] !== 'function' || typeof rows === 'string')
+      throw new TypeError(`the query of service ${table.code} must return an array or another iterable of rows`);
     // The table has reported its own failure, and has ended the subscription.
     await replace(rows as never).catch(() => {});
     await call.sent();

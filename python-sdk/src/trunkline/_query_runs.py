@@ -21,25 +21,30 @@ Due: TypeAlias = Literal["no", "safety", "announced", "awaited"]
 
 
 class RunLimit:
-    """Limits the runs of a provider's queries that no command or new subscriber waits for."""
+    """Limits the runs of a provider's queries that no command or new subscriber waits for.
+
+    The services take turns, and one without a run in progress may exceed the limit, so that a blocked query does not
+    stop the others.
+    """
 
     def __init__(self) -> None:
-        self._announced: OrderedDict[Schedule, None] = OrderedDict()
-        self._safety: OrderedDict[Schedule, None] = OrderedDict()
+        # The waiting queries by service. The service whose turn is next comes first.
+        self._announced: dict[int, OrderedDict[Schedule, None]] = {}
+        self._safety: dict[int, OrderedDict[Schedule, None]] = {}
         # Whether each run in progress is a safety rerun.
         self._running: dict[Schedule, bool] = {}
         self._is_scheduled = False
 
     def add(self, schedule: "Schedule", *, is_safety: bool) -> None:
         """Adds a query to a queue, or moves it from the other one."""
-        (self._announced if is_safety else self._safety).pop(schedule, None)
-        (self._safety if is_safety else self._announced)[schedule] = None
+        _leave(self._announced if is_safety else self._safety, schedule)
+        (self._safety if is_safety else self._announced).setdefault(schedule.service, OrderedDict())[schedule] = None
         self._start_soon()
 
     def remove(self, schedule: "Schedule") -> None:
         """Takes a query out of its queue, or frees the place of its run."""
-        self._announced.pop(schedule, None)
-        self._safety.pop(schedule, None)
+        _leave(self._announced, schedule)
+        _leave(self._safety, schedule)
         if self._running.pop(schedule, None) is not None:
             self._start_soon()
 
@@ -51,19 +56,39 @@ class RunLimit:
 
     def _start_runs(self) -> None:
         self._is_scheduled = False
-        while len(self._running) < MAX_RUNS and (queue := self._announced or self._safety):
-            is_safety = queue is self._safety
-            if is_safety and sum(self._running.values()) == MAX_SAFETY_RUNS:
-                return
-            schedule, _ = queue.popitem(last=False)
-            self._running[schedule] = is_safety
-            schedule.start()
+        while self._start_next(is_safety=False) or self._start_next(is_safety=True):
+            pass
+
+    def _start_next(self, *, is_safety: bool) -> bool:
+        is_full = len(self._running) >= MAX_RUNS
+        if is_safety and (is_full or sum(self._running.values()) >= MAX_SAFETY_RUNS):
+            return False
+        queues = self._safety if is_safety else self._announced
+        busy = {each.service for each in self._running} if is_full else set()
+        service = next((each for each in queues if each not in busy), None)
+        if service is None:
+            return False
+        queue = queues.pop(service)
+        schedule, _ = queue.popitem(last=False)
+        if queue:
+            queues[service] = queue
+        self._running[schedule] = is_safety
+        schedule.start()
+        return True
+
+
+def _leave(queues: dict[int, OrderedDict["Schedule", None]], schedule: "Schedule") -> None:
+    if (queue := queues.get(schedule.service)) is not None:
+        queue.pop(schedule, None)
+        if not queue:
+            del queues[schedule.service]
 
 
 class Schedule:
     """Admits the runs of one stream, one at a time. The first one starts at once."""
 
-    def __init__(self, limit: RunLimit, interval: float) -> None:
+    def __init__(self, limit: RunLimit, interval: float, service: int) -> None:
+        self.service = service
         self._limit = limit
         self._interval = interval
         self._due: Due = "no"

@@ -29,7 +29,8 @@ class QueryUpstream(Upstream, ABC):
     def start(self, handler: Handler) -> None:
         assert handler.query is not None
         self._key = handler.query.key
-        self.schedule = Schedule(self._provider.run_limit(is_authorizer=self.is_authorizer), handler.query.rerun)
+        limit = self._provider.run_limit(is_authorizer=self.is_authorizer)
+        self.schedule = Schedule(limit, handler.query.rerun, service=id(handler))
         # A query has no cleanup for which its successor would have to wait.
         self.is_detached = True
         super().start(handler)

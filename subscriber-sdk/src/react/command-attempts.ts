@@ -29,8 +29,10 @@ const errorOf = (cause: unknown): TrunklineError =>
 
 /** The attempts of one `useCommand` for one user, as an external store. */
 export class CommandAttempts<Value> {
-  /** Both by canonical params. */
-  private readonly pending = new Map<string, Promise<CommandResult<Value>>>();
+  private readonly pending = new Set<Promise<CommandResult<Value>>>();
+  /** Only the latest attempt can be joined. After other params, equal ones are a new command, such as a second toggle. */
+  private latest: { readonly id: string; readonly result: Promise<CommandResult<Value>> } | undefined = undefined;
+  /** By canonical params. */
   private readonly unknownKeys = new Map<string, string>();
   /** The results of the latest overlapping attempts: each unknown one, which its repeat replaces, and the worst other. */
   private readonly unknown = new Map<string, CommandResult<Value>>();
@@ -44,7 +46,8 @@ export class CommandAttempts<Value> {
     try {
       const params = encodeParams(given);
       const id = paramsKey(params);
-      return this.pending.get(id) ?? this.begin(id, given, params);
+      const { latest } = this;
+      return latest?.id === id && this.pending.has(latest.result) ? latest.result : this.begin(id, given, params);
     } catch (error) {
       return Promise.resolve(this.show(failure(errorOf(error))));
     }
@@ -68,7 +71,7 @@ export class CommandAttempts<Value> {
       key = sent;
     };
     const settle = (result: CommandResult<Value>) => {
-      pending.delete(id);
+      pending.delete(attempt);
       if (result.status === 'unknown') {
         if (key !== undefined) unknownKeys.set(id, key);
         this.unknown.set(id, result);
@@ -78,13 +81,14 @@ export class CommandAttempts<Value> {
       }
       return this.show(result);
     };
-    const result = this.send({ given, params, earlier, sending }).then(
+    const attempt: Promise<CommandResult<Value>> = this.send({ given, params, earlier, sending }).then(
       (value) => settle({ ...IDLE, status: 'done', value }),
       (error: unknown) => settle(failure(errorOf(error))),
     );
-    pending.set(id, result);
+    pending.add(attempt);
+    this.latest = { id, result: attempt };
     this.notify();
-    return result;
+    return attempt;
   }
 
   private clearResults(): void {

@@ -132,6 +132,13 @@ test('useCommand', requires('chromium'), async (t) => {
     assert.equal(runs.length, 2);
   });
 
+  await t.test('sends equal params again after other ones, although the first attempt is pending', async () => {
+    await start('show({ token: ada }, 1); start(true); start(false); start(true)');
+    await until(() => runs.length === 3, 'each toggle has started');
+    for (const run of runs) run.resolve(7);
+    await shows('done 7', 'done 7', 'done 7', 'done 7');
+  });
+
   await t.test('runs once from an effect at mounting, and outlasts a new token and its component', async () => {
     const run = await start('show({ token: ada, onMount: 5 }, 1)');
     await page.run('show({ token: refreshed })');

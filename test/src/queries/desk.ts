@@ -80,10 +80,17 @@ export async function startDesk(
   });
   await system.wait(SETTLED);
 
+  /** What a test has sent leaves with the simulation's next event. */
+  const flush = () => system.world.later(0, () => {});
+  const wait = (ms: number) => {
+    flush();
+    return system.wait(ms);
+  };
   const done = async <T>(promise: Promise<T>): Promise<T> => {
     let isSettled = false;
     const settle = () => (isSettled = true);
     promise.then(settle, settle);
+    flush();
     if (!(await system.world.until(60_000, 1, () => isSettled))) throw new Error('the promise has not settled');
     return promise;
   };
@@ -99,6 +106,5 @@ export async function startDesk(
       create: (team: number) => command(client, CREATE, { params: { team } }),
     };
   };
-  const wait = (ms: number) => system.wait(ms);
   return { system, database, errors, backend, startBackend, writer, insert, changed, page, done, wait };
 }

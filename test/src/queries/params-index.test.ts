@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ParamsIndex } from '../../../dispatcher/dist/core/params-index.js';
-import { type ParamValues, valuesOf } from '../../../dispatcher/dist/core/params-pattern.js';
+import { type ParamValues, valuesOf, valuesOfRequest } from '../../../dispatcher/dist/core/params-pattern.js';
 import fc from '../support/fast-check.js';
 
 const params = fc.dictionary(fc.constantFrom<string>('a', 'b', 'c'), fc.constantFrom<unknown>(1, 2, 'x', true, null));
@@ -11,13 +11,13 @@ test('the index selects exactly the requests that have no other value for a give
   fc.assert(
     fc.property(requests, params, (all, pattern) => {
       const index = new ParamsIndex<(typeof all)[number]>();
-      for (const request of all) index.set(request, valuesOf(request.given, request.parsed));
+      for (const request of all) index.set(request, valuesOfRequest(request.given, request.parsed));
       for (const request of all) if (request.isDeleted) index.delete(request);
       const isSelected = ({ given, parsed, isDeleted }: (typeof all)[number]) =>
         !isDeleted &&
         Object.entries(pattern).every(([name, value]) => {
           const own: unknown[] = [given[name], parsed[name]].filter((each) => each !== undefined);
-          return own.length === 0 || own.includes(value);
+          return own.length === 0 || own.includes(null) || own.includes(value);
         });
       assert.deepEqual(new Set(index.select(valuesOf(pattern))), new Set(all.filter(isSelected)));
     }),

@@ -168,3 +168,31 @@ test('a query is refused for a service that retains nothing, or for a table with
   assert.match(reasons.join('\n'), /needs "keep": "last" .*\n.*needs a function that returns the key of a row/);
   assert.throws(() => backend.provideQuery(10, () => 1, { rerunMs: 0 }), { code: 'OPTION_INVALID' });
 });
+
+test('the blocked runs of one service do not stop those of another', async () => {
+  const { database, writer, insert, page, wait } = await startDesk();
+  const { open, client } = page();
+  for (let team = 1; team <= 6; team++) await open(team);
+  const counts = record(client.subscribe(COUNT, { params: { team: 1 } }));
+  await wait(100);
+  database.takes = 60_000;
+  void writer.invalidate(TICKETS);
+  await wait(100);
+  database.takes = 10;
+  insert(1);
+  void writer.invalidate(COUNT);
+  await wait(100);
+  assert.equal(counts.at(-1), '1');
+});
+
+test('an invalidation ends the backoff of a query that has failed', async () => {
+  const { database, changed, page, done, wait } = await startDesk();
+  const { open, create } = page();
+  const table = await open(1);
+  database.failure = new Error('a bad row');
+  void changed(1);
+  await wait(40_000);
+  database.failure = undefined;
+  await done(create(1));
+  assert.deepEqual([table.status, table.size], ['live', 1]);
+});

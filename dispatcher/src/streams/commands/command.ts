@@ -277,6 +277,8 @@ export class Command implements UpstreamCommand, TimerOwner {
   private isOutcome(ending: Ending): boolean {
     if (this.state === 'replayed') return true;
     if (this.isWaiting) return !this.hasUnaccounted && !this.isFollowing && !this.isRerun;
+    // An exception can follow the commit, and a repeated key lets an idempotent handler find out.
+    if (ending.code === 'HANDLER_FAILED' && this.stream.service.definition.idempotent === true) return false;
     // A handler that fails, as when its database is down, has not found out what the earlier run has done.
     return this.hasFinished && (!this.isRerun || isSuccess(ending) || ending.code === 'REFUSED');
   }

@@ -88,6 +88,7 @@ export class Freshness implements TimerOwner {
       if (this.ids.push(id) > MAX_IDS) this.ids.shift();
     }
     this.mark();
+    this.stream.source?.retrySoon();
     for (const upstream of this.confirmed.keys()) this.send(upstream, Type.OUTDATED, id);
   }
 

@@ -13,6 +13,7 @@ export const OVERDUE = 'the handler has not ';
 const SET_LOAD_WAIT = 'set "loadWait" to "0s" if it sends only changes, or above its load time';
 const NO_VALUE = `${OVERDUE}sent the current value: send it at the start of every call, or confirm it with a later live(); ${SET_LOAD_WAIT}`;
 const NO_ROWS = `${OVERDUE}completed its table: call replace(), or with provide call loaded() (Python: yield SnapshotEnd()), even without rows; ${SET_LOAD_WAIT}`;
+const NO_RESULT = `${OVERDUE}finished the first run of its query: make it faster, or set "loadWait" above its duration`;
 export const SILENT_SOURCE =
   'the source has not sent the current value since it connected or lost a message: set "loadWait" to "0s" if it sends only changes';
 export const SILENT_ROWS =
@@ -30,7 +31,8 @@ export function waitingReason({ completeness, isTable }: Stream): string {
   );
 }
 
-export const overdueReason = ({ isTable }: Stream): string => (isTable ? NO_ROWS : NO_VALUE);
+export const overdueReason = ({ isTable, freshness }: Stream): string =>
+  freshness === undefined ? (isTable ? NO_ROWS : NO_VALUE) : NO_RESULT;
 
 /** Whether the handler may be working on an answer, which takes as long as it takes. `keep` in `defaults` covers calls too. */
 export const mayBeSlowCall = (stream: Stream): boolean =>

@@ -36,12 +36,12 @@ test('invalidate removes one answer or all answers, and the services view counts
   const topology = await counting();
   const cached = async () => (await admin(topology, { show: 'services' })).items[0].cachedAnswers;
   const params = { name: 'Zoë', id: 2n ** 60n };
-  for (const each of [params, { ...params, id: 2n ** 60n + 1n }, { name: null }]) await ask(topology, each);
+  for (const each of [params, { ...params, id: 2n ** 60n + 1n }, { name: 7 }]) await ask(topology, each);
   assert.equal(await cached(), 3);
   assert.deepEqual(await invalidate(topology, { params: { name: 'other' } }), { invalidated: 0 });
   assert.deepEqual(await invalidate(topology, { params }), { invalidated: 1 });
-  assert.deepEqual([await ask(topology, params), await ask(topology, { name: null })], ['answer 4', 'answer 3']);
-  assert.deepEqual(await invalidate(topology, { params: { name: null } }), { invalidated: 1 });
+  assert.deepEqual([await ask(topology, params), await ask(topology, { name: 7 })], ['answer 4', 'answer 3']);
+  assert.deepEqual(await invalidate(topology, { params: { name: 7 } }), { invalidated: 1 });
   assert.deepEqual(await invalidate(topology), { invalidated: 2 });
   assert.deepEqual([await cached(), centreOf(topology).core.memory.cache.bytes], [0, 0]);
   assert.equal(await ask(topology), 'answer 5');

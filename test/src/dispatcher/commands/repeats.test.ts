@@ -119,3 +119,23 @@ test('a rerun that waits does not start after a reload has removed the declarati
   await shop.advance(6000);
   assert.deepEqual([result.text, shop.runs.length], [UNKNOWN, 1]);
 });
+
+test('an exception of an idempotent handler leaves the outcome unknown, so that a repeat finds out', async () => {
+  const shop = await Shop.open(IDEMPOTENT);
+  const runs: unknown[] = [];
+  await shop.worker((provider) =>
+    provider.provideCall(CODE, ({ execution }) => {
+      if (runs.push(execution) === 1) throw new Error('the connection broke after the commit');
+      return 'stored';
+    }),
+  );
+  const client = await shop.client();
+  const results = [await order(shop, client, KEY), await order(shop, client, REPEAT)];
+  assert.deepEqual(
+    [results, runs],
+    [
+      [UNKNOWN, 'stored'],
+      ['order-7', 'order-7'],
+    ],
+  );
+});
