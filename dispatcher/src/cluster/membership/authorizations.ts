@@ -15,8 +15,11 @@ export class Authorizations {
   published: Published | undefined = undefined;
   private own: readonly (CodeRange & { readonly text: string })[] = [];
   private readonly others = new Map<string, Published>();
+  /** The codes that a node has protected, and that this one serves to everyone. That node's departure opens nothing. */
+  private readonly unprotected = new Map<string, Dispute[]>();
 
   configure(services: readonly ServiceDefinition[]): void {
+    this.unprotected.clear();
     this.own = new ForwardingTable(services)
       .pieces()
       .map(({ from, to, service }) => ({ from, to, text: textOf(service) }));
@@ -31,18 +34,23 @@ export class Authorizations {
    * @param isComplete Whether a node without a lease has left. One that is cut off must not conclude that.
    */
   disputes(leases: Iterable<Lease>, isComplete: boolean): Dispute[] {
-    const { others, own } = this;
+    const { others, own, unprotected } = this;
     if (isComplete) others.clear();
     for (const { node, authorizations } of leases) {
+      unprotected.delete(node);
       if (authorizations === undefined) others.delete(node);
       else others.set(node, authorizations);
     }
-    return [...others].flatMap(([node, published]) =>
-      Object.entries(published).flatMap(([text, codes]) => {
+    const current = [...others].flatMap(([node, published]) => {
+      const differing = Object.entries(published).flatMap(([text, codes]) => {
         const ranges = codes.flatMap((from, at) => (at % 2 === 0 ? { from, to: codes[at + 1]! } : []));
-        const differing = ranges.flatMap((range) => [...within(own, range)].filter((each) => each.text !== text));
-        return differing.map(({ from, to }) => ({ from, to, node }));
-      }),
-    );
+        return ranges.flatMap((range) => [...within(own, range)].filter((each) => each.text !== text));
+      });
+      const disputeOf = ({ from, to }: CodeRange): Dispute => ({ from, to, node });
+      const open = differing.filter(({ text }) => text === '');
+      if (open.length > 0) unprotected.set(node, open.map(disputeOf));
+      return differing.map(disputeOf);
+    });
+    return [...current, ...[...unprotected].flatMap(([node, disputes]) => (others.has(node) ? [] : disputes))];
   }
 }

@@ -15,12 +15,17 @@ const CLAIMS = `compare its params with "claims" in the role's "restrict"`;
 const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
 const pathOf = ({ name }: RoleDefinition) => ['access', 'roles', name];
 
+/** In a file with an authorizer, no service is public by omission, whether or not a contract defines it. */
+export const hasAuthorizer = ({ configuration }: ValidFile): boolean =>
+  configuration.services.some(({ isAuthorizer }) => isAuthorizer);
+
 export function* endUserFindings(file: ValidFile, entries: Entries): Generator<Finding> {
   const { access, services, queues } = file.configuration;
   if (access === undefined) return;
   const names = new Set([...claimableRoles(access), access.anonymous]);
   const roles = access.roles.filter(({ name }) => names.has(name));
   const pieces = new ForwardingTable(services).pieces();
+  const isFatal = hasAuthorizer(file);
   for (const role of roles) {
     yield* roleFindings(role, access);
     yield* sharedStateFindings(role);
@@ -35,7 +40,10 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
       if (isPublic) continue;
       const entry = entries.ofService(service);
       if (isPublic === undefined)
-        yield anyUser(role, entry, 'request', `set "perUser" or "authorize" on the service, or ${CLAIMS}`);
+        yield {
+          ...anyUser(role, entry, 'request', `set "perUser" or "authorize" on the service, or ${CLAIMS}`),
+          isFatal,
+        };
       else
         yield {
           ...anyUser(role, entry, 'request', `define it with perUser, authorize or public: true, or ${CLAIMS}`),

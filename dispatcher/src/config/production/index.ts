@@ -2,7 +2,7 @@
 import type { JsonDocument } from '../document.js';
 import type { ConfigurationProblem } from '../problems.js';
 import { type Acknowledgement, findingSubjects, type SubjectKind, settledFindings } from './acknowledgements.js';
-import { endUserFindings } from './end-users.js';
+import { endUserFindings, hasAuthorizer } from './end-users.js';
 import { Entries, type Entry, type Finding, type ValidFile } from './finding.js';
 import { connectionFindings, listenersOf } from './listeners.js';
 import { NATS_LISTENER, natsFindings } from './nats.js';
@@ -32,7 +32,8 @@ export function findingsOf(document: JsonDocument, file: ValidFile): Configurati
 export function checkFatalFindings(document: JsonDocument, file: ValidFile): void {
   const { input, configuration, isPublic } = file;
   const entries = new Entries(input);
-  const found = [...natsFindings(configuration), ...(isPublic.size === 0 ? [] : endUserFindings(file, entries))];
+  const refusesOmissions = isPublic.size > 0 || hasAuthorizer(file);
+  const found = [...natsFindings(configuration), ...(refusesOmissions ? endUserFindings(file, entries) : [])];
   const fatal = found.filter(({ isFatal }) => isFatal);
   for (const { at, message } of unacknowledged(fatal, input.acknowledge, namesIn(entries)))
     document.report(at, message);

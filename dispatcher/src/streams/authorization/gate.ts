@@ -11,6 +11,7 @@ import type { Ending } from '../../providers/upstream.js';
 import { declaresRuns } from '../../routing/service.js';
 import { pause, revocationOf, revoke } from '../delivery/announcements.js';
 import type { StreamMember } from '../delivery/member.js';
+import { UNCERTAIN_DECISION_INTERVAL } from '../queries/freshness.js';
 import type { Stream } from '../stream.js';
 import { type Decision, decisionOf } from './decision.js';
 import type { Parked } from './parked.js';
@@ -67,7 +68,9 @@ export class Gate implements TimerOwner {
   /** Time until the open subscriptions pause because of an invalidation, in ms. */
   private get graceLeft(): number {
     const { freshness, core } = this.stream;
-    return (freshness?.outdatedSince ?? Number.POSITIVE_INFINITY) + GRACE - core.now();
+    if (freshness?.outdatedSince === undefined) return Number.POSITIVE_INFINITY;
+    // An invalidation that this node has missed can be one interval older than the one that it assumes.
+    return freshness.outdatedSince + GRACE - (freshness.isUncertain ? UNCERTAIN_DECISION_INTERVAL : 0) - core.now();
   }
 
   /** Explains why requests wait. */

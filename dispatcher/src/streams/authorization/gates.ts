@@ -67,7 +67,7 @@ export class Gates implements GateOwner {
     if (this.disputes.length === 0) return undefined;
     const node = this.disputes.find(({ from, to }) => code >= from && code <= to)?.node;
     if (node === undefined) return undefined;
-    const message = `the option "authorize" of service ${code} differs at node ${node}: retry when all nodes have the same configuration`;
+    const message = `the option "authorize" of service ${code} differs at node ${node}: retry when all nodes have been reloaded with the same configuration`;
     return new TrunklineError('NOT_PROVIDED', message, { retryable: true });
   }
 

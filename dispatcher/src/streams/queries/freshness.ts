@@ -11,6 +11,8 @@ import { type Waiter, Waiters } from './waiters.js';
 
 /** Time after which an invalidation without a result makes the stream stale, in ms. */
 export const OVERDUE_AFTER = 5000;
+/** Interval at which a node that may miss invalidations runs its authorizers again, in ms. */
+export const UNCERTAIN_DECISION_INTERVAL = 1000;
 /** Further invalidations take the time of the last one that is remembered. */
 const MAX_MARKS = 64;
 /** An invalidation reaches the owner directly and through each other node. If its ID is forgotten, it only runs twice. */

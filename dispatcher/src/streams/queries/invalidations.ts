@@ -15,9 +15,10 @@ import type { Upstream } from '../../providers/upstream.js';
 import { outdate } from '../answers/detaching.js';
 import type { Registry } from '../registry.js';
 import { retainsState } from '../status/continuity.js';
+import { refetch } from '../status/source-health.js';
 import { streamOf } from '../status/upstream-events.js';
 import type { Stream } from '../stream.js';
-import { Freshness, NO_ID, OVERDUE_AFTER } from './freshness.js';
+import { Freshness, NO_ID, OVERDUE_AFTER, UNCERTAIN_DECISION_INTERVAL } from './freshness.js';
 import { announceQueryToAll } from './readers.js';
 
 /** A stream that was requested before all remembered invalidations counts as outdated. */
@@ -44,6 +45,7 @@ export class Invalidations implements TimerOwner {
   private readonly queries = new Set<Stream>();
   /** Runs while a cluster node has queries. */
   private readonly timer = new Timer(this);
+  private ticks = 0;
 
   constructor(
     private readonly core: Core,
@@ -122,7 +124,7 @@ export class Invalidations implements TimerOwner {
     this.indexOf(stream.code);
     this.queries.add(stream);
     if (this.registry.placement !== undefined && !this.timer.active)
-      this.core.context.timers.start(this.timer, OVERDUE_AFTER);
+      this.core.context.timers.start(this.timer, UNCERTAIN_DECISION_INTERVAL);
   }
 
   /** Applies the invalidations that have arrived since a request was sent, and before its provider's report. */
@@ -147,18 +149,31 @@ export class Invalidations implements TimerOwner {
 
   /** Runs all queries again, because this node may have missed an invalidation. */
   rerunAll(): void {
-    this.core.bulkTasks.each([...this.queries].values(), ({ freshness, isClosed }) => {
+    this.rerun([...this.queries]);
+  }
+
+  private rerun(queries: Stream[]): void {
+    this.core.bulkTasks.each(queries.values(), ({ freshness, isClosed }) => {
       if (!isClosed && freshness?.isRelayed === false) freshness.outdate(NO_ID);
     });
   }
 
   onTimer(): void {
-    if (this.registry.placement?.mayMissInvalidations) this.rerunAll();
-    this.core.context.timers.start(this.timer, OVERDUE_AFTER);
+    const areAllDue = (++this.ticks * UNCERTAIN_DECISION_INTERVAL) % OVERDUE_AFTER === 0;
+    if (this.registry.placement?.mayMissInvalidations)
+      this.rerun([...this.queries].filter(({ service }) => areAllDue || service.definition.isAuthorizer));
+    this.core.context.timers.start(this.timer, UNCERTAIN_DECISION_INTERVAL);
   }
 }
 
 function outdateStream(stream: Stream, id: number): void {
-  if (stream.freshness === undefined) outdate(stream);
-  else stream.freshness.outdate(id);
+  if (stream.freshness !== undefined) stream.freshness.outdate(id);
+  else if (stream.service.definition.isAuthorizer) decideAgain(stream);
+  else outdate(stream);
+}
+
+/** A handler that is no query can only be asked again by a new request. Its decision allows nothing meanwhile. */
+function decideAgain(stream: Stream): void {
+  const { firstUpstream } = stream;
+  if (firstUpstream !== undefined) refetch(stream, firstUpstream, 'deciding again after an invalidation');
 }

@@ -56,3 +56,16 @@ test("an owner refuses a node's request without the declaration, before that nod
   assert.deepEqual([messagesIn(lines), desk.runs.news], [[], 0]);
   assert.ok(desk.server.owner.registry.service(NEWS)!.totals.refused > 0);
 });
+
+test('a node without the authorizer stays closed after the other node has left, until it is reloaded', async () => {
+  const desk = await start([authorizer, ...unprotected]);
+  reloadOne(desk, 'owner', services);
+  await desk.advance();
+  const { gates } = desk.server.dispatcher.registry;
+  const stopped = desk.server.owner.stop();
+  await desk.advance(60_000);
+  await stopped;
+  assert.match(gates.refusalOf(NEWS)!.message, /differs at node owner/);
+  reloadOne(desk, 'dispatcher', [authorizer, ...unprotected]);
+  assert.equal(gates.refusalOf(NEWS), undefined);
+});

@@ -131,6 +131,33 @@ for (const [where, start] of places) {
     assert.deepEqual(lines, ['live', 'end FORBIDDEN']);
   });
 
+  if (where === 'in a cluster')
+    for (const isFrozen of [false, true])
+      test(`a node that may miss invalidations cuts off within 2 seconds, with a backend that ${isFrozen ? 'is frozen' : 'answers'}`, async () => {
+        const { desk, lines, runs } = await serving();
+        Object.defineProperty(desk.server.dispatcher.registry.placement, 'mayMissInvalidations', { value: true });
+        await desk.advance(5100);
+        runs.isHeld = isFrozen;
+        desk.members.delete('bob red');
+        await desk.advance(2000);
+        await desk.write('late');
+        assert.deepEqual(lines, ['live', isFrozen ? 'disconnected' : 'end FORBIDDEN']);
+      });
+
+  test(`an invalidation restarts a hand-written authorizer, ${where}`, async () => {
+    const desk = await start();
+    const backend = desk.serveData();
+    desk.serveAuthorizer();
+    const [ada, bob] = ['ada', 'bob'].map((user) => record(desk.client(user).subscribe(NEWS, RED)));
+    await desk.advance();
+    desk.members.delete('bob red');
+    void backend.invalidate(MEMBER, { team: 'red' });
+    await desk.advance(10);
+    assert.equal(await desk.outcome(desk.client('bob').request(REPORT, RED)), 'FORBIDDEN');
+    await desk.write('one');
+    assert.deepEqual([ada!.at(-1), bob!.at(-1), bob!.includes('one')], ['one', 'end FORBIDDEN', false]);
+  });
+
   test(`an authorizer does not wait behind other queries, ${where}`, async () => {
     const { desk, backend, decider, lines, invalidate } = await serving();
     let hangs = false;

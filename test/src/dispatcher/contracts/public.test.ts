@@ -46,6 +46,15 @@ test('a service outside a contract is only a finding of the production check', (
   assert.deepEqual(errors({ service: { public: true }, more: { services: [{ code: 3 }] } }), []);
 });
 
+test('in a file with an authorizer, a service outside a contract is not public by omission either', () => {
+  const more = { services: [{ code: 3, name: 'notes' }] };
+  const [error, ...others] = errors({ service: { authorize: 1 }, more });
+  assert.match(error!, /"user" can request "notes".*"perUser" or "authorize".*"acknowledge"$/);
+  assert.deepEqual(others, []);
+  const acknowledge = [{ finding: 'any-user', service: 'notes' }];
+  assert.deepEqual(errors({ service: { authorize: 1 }, more: { ...more, acknowledge } }), []);
+});
+
 test('a contract file is refused an authorizer that is not boolean', () => {
   const services = {
     member: { ...member, body: { type: 'string' } },
