@@ -27,13 +27,17 @@ class Shape<Item> {
   /** Returns the fewest items among which are all that a pattern selects. */
   candidates(pattern: ParamValues, paths: ParamValues): ReadonlySet<Item> {
     let fewest: ReadonlySet<Item> = this.items;
-    for (const [path, [hash]] of pattern) {
+    for (const [path, hashes] of pattern) {
       if (!paths.has(path)) continue;
-      const bucket = this.buckets.get(`${path}=${hash}`);
-      if (!(bucket instanceof Set)) return new Set(bucket === undefined ? [] : [bucket]);
-      if (bucket.size < fewest.size) fewest = bucket;
+      const matches = hashes.map((hash) => this.bucket(`${path}=${hash}`)).reduce((all, each) => all.union(each));
+      if (matches.size < fewest.size) fewest = matches;
     }
     return fewest;
+  }
+
+  private bucket(name: string): Set<Item> {
+    const bucket = this.buckets.get(name);
+    return bucket instanceof Set ? bucket : new Set(bucket === undefined ? [] : [bucket]);
   }
 }
 

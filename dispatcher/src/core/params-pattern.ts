@@ -4,12 +4,12 @@ import { isObject } from '../options/json.js';
 import { isContainer } from '../params/rule.js';
 import { hashOf } from './hash.js';
 
-/** Further values count as absent, so they exclude no request. */
+/** Further values and longer lists count as absent, so they exclude no request. */
 const MAX_VALUES = 32;
 
 /**
- * Hashes of the values in params, by path. A request has two for a value that its provider's parser changes. A
- * collision only selects a request too many.
+ * Hashes of the values in params, by path. A list has one for each item, and a request has two for a value that its
+ * provider's parser changes. A collision only selects a request too many.
  */
 export type ParamValues = ReadonlyMap<string, readonly number[]>;
 
@@ -21,10 +21,10 @@ function collect(value: unknown, path: string, values: Map<string, number[]>): v
     return;
   }
   // A schema can add defaults to the objects in a list, so such a list says nothing.
-  if (Array.isArray(value) && value.some(isContainer)) return;
-  const hash = hashOf(String(value).trim().toLowerCase());
-  const hashes = values.getOrInsert(path, []);
-  if (!hashes.includes(hash)) hashes.push(hash);
+  const items: unknown[] = Array.isArray(value) ? value : [value];
+  if (items.length === 0 || items.length > MAX_VALUES || items.some(isContainer)) return;
+  const hashes = items.map((item) => hashOf(String(item).trim().toLowerCase()));
+  values.set(path, [...new Set([...(values.get(path) ?? []), ...hashes])]);
 }
 
 /** Returns the values of a pattern. */
@@ -57,6 +57,7 @@ function decodedOrAbsent(key: string): unknown {
 }
 
 export function selects(pattern: ParamValues, request: ParamValues): boolean {
-  for (const [path, [hash]] of pattern) if (request.get(path)?.includes(hash!) === false) return false;
+  for (const [path, hashes] of pattern)
+    if (request.get(path)?.some((hash) => hashes.includes(hash)) === false) return false;
   return true;
 }

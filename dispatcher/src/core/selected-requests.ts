@@ -23,7 +23,8 @@ function twinOf(value: unknown): unknown {
 export function selectedIds(pattern: unknown, idOf: IdOf): Set<string> | undefined {
   // An empty pattern also concerns the results of a service's earlier definitions.
   if (!isObject(pattern) || Object.keys(pattern).length === 0) return undefined;
-  const id = idOf(pattern);
+  // A list selects every request whose list overlaps it.
+  const id = Object.values(pattern).some(Array.isArray) ? undefined : idOf(pattern);
   if (id === undefined) return undefined;
   let forms = [pattern];
   for (const [name, value] of Object.entries(pattern)) {

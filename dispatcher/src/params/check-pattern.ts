@@ -1,10 +1,10 @@
 import { keyBytes, TrunklineError } from '@trunkline/proto/internal';
 import { type Dictionary, isObject } from '../options/json.js';
 import { hasType, identityOf, isContainer, keyOf, type Rule, shortened } from './rule.js';
-import { allPartsOf, choicesOf, fieldNamesOf, namedRule, typesOf } from './shape.js';
+import { allPartsOf, choicesOf, fieldNamesOf, fitsFormat, namedRule, typesOf } from './shape.js';
 
 /**
- * Checks the names, types and listed values in the params of an invalidation. The schema's other keywords describe a
+ * Checks the names, types, formats and listed values in the params of an invalidation. The schema's other keywords describe a
  * request before its provider has parsed it, so they may not hold.
  * @throws TrunklineError PARAMS_INVALID
  */
@@ -12,6 +12,10 @@ export function checkPattern(rule: Rule, pattern: unknown, path = 'params'): voi
   const types = typesOf(rule);
   if (types?.some((type) => hasType(pattern, type)) === false)
     throw new TrunklineError('PARAMS_INVALID', `${path} must be of type ${types.join(' or ')}, not ${shown(pattern)}`);
+  if (typeof pattern === 'string' && !fitsFormat(rule, pattern)) {
+    const expected = allPartsOf(rule).find(({ format }) => format?.test(pattern) === false)?.format?.expected;
+    throw new TrunklineError('PARAMS_INVALID', `${path} must be ${expected}, not ${shown(pattern)}`);
+  }
   if (!isObject(pattern)) {
     const choices = choicesOf(rule);
     if (choices?.some((choice) => identityOf(choice) === identityOf(pattern)) !== false) return;
@@ -19,8 +23,9 @@ export function checkPattern(rule: Rule, pattern: unknown, path = 'params'): voi
   }
   for (const [name, value] of Object.entries(pattern)) {
     const field = namedRule(rule, name);
-    if (field !== undefined) checkPattern(field, value, `${path}.${name}`);
-    else if (!allowsOtherFields(rule)) {
+    // A null selects the requests that omit the field.
+    if (field !== undefined && value !== null) checkPattern(field, value, `${path}.${name}`);
+    else if (field === undefined && !allowsOtherFields(rule)) {
       const known = shortened(fieldNamesOf(rule).join(', ')) || 'none';
       throw new TrunklineError('PARAMS_INVALID', `${path} has no field ${shown(name)}; its fields are: ${known}`);
     }

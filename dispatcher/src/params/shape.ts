@@ -68,6 +68,14 @@ export const stringsOf = (rule: Rule): readonly string[] | undefined =>
 /** Returns a rule, the rules of its `$ref` and `allOf`, and the alternatives of its unions. */
 export const allPartsOf = (root: Rule): Rule[] => fold(root, { own: (rule) => [rule], all: distinct, any: distinct });
 
+/** Whether a string has the format that a rule asks for, or that one of its alternatives for strings does. */
+export const fitsFormat = (root: Rule, text: string): boolean =>
+  fold(root, {
+    own: ({ types, format }) => types?.includes('string') !== false && format?.test(text) !== false,
+    all: (fits) => fits.every(Boolean),
+    any: (fits) => fits.some(Boolean),
+  });
+
 /** Returns the first description of a rule or of its parts. */
 export function descriptionOf(rule: Rule): string | undefined {
   const first = (texts: readonly unknown[]) => texts.find((text) => typeof text === 'string');

@@ -54,6 +54,14 @@ interface Sender {
   report(error: TrunklineError): void;
 }
 
+/** A `Date` excludes no request, because a request can spell the same day or instant in many ways. */
+function withoutDates(params: unknown): unknown {
+  if (typeof params !== 'object' || params === null || Object.getPrototypeOf(params) !== Object.prototype)
+    return params;
+  const kept = Object.entries(params).filter(([, value]) => ![value].flat().some((item) => item instanceof Date));
+  return Object.fromEntries(kept.map(([name, value]) => [name, withoutDates(value)]));
+}
+
 /** Sends invalidations through any connected node, and repeats each until it is confirmed. */
 export class Invalidating {
   private context: SessionContext | undefined = undefined;
@@ -76,7 +84,7 @@ export class Invalidating {
     try {
       integer('code', code, 1, 0xffffffff);
       if (this.context === undefined) throw new TrunklineError('CLOSED', 'the provider is closed or has no connection');
-      const bytes = encodeParams(params);
+      const bytes = encodeParams(withoutDates(params));
       const all = params === undefined || bytes.length > MAX_PARAMS || this.pending.size >= MAX_PENDING;
       const fields = { params: all ? bytes.subarray(0, 0) : bytes, all, transformed, complete: false };
       const sessions = [...this.sender.sessions.keys()];

@@ -11,7 +11,14 @@ export interface Ticket {
   readonly team: number;
 }
 
-const params = { type: 'object', properties: { team: { type: 'integer' }, limit: { type: 'integer' } } };
+const params = {
+  type: 'object',
+  properties: {
+    team: { type: 'integer' },
+    limit: { type: 'integer' },
+    day: { anyOf: [{ type: 'string', format: 'date' }, { type: 'null' }] },
+  },
+};
 const SERVICES = [
   { code: TICKETS, keep: 'lastPerKey', params },
   { code: COUNT, keep: 'last', params },

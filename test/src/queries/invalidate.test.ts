@@ -11,6 +11,7 @@ import { CREATE, startDesk, TICKETS } from './desk.js';
 for (const [code, params, cause] of [
   [TICKETS, { team: '1' }, /params.team must be of type integer, not "1"/],
   [TICKETS, { taem: 1 }, /params has no field "taem"; its fields are: team, limit/],
+  [TICKETS, { day: '2027-03-01T00:00:00.000Z' }, /params.day must be a date.*, not "2027-03-01T/],
   [TICKETS, { team: () => 1 }, /PARAMS_INVALID/],
   [CREATE, undefined, /serves no query/],
   [99, undefined, /UNKNOWN_SERVICE/],
@@ -19,6 +20,25 @@ for (const [code, params, cause] of [
     const { writer, errors, done } = await startDesk();
     assert.equal(await done(writer.invalidate(code, params)), false);
     assert.match(errors.join(), cause);
+  });
+}
+
+for (const [what, pattern, rows] of [
+  ['a Date matches every day', { team: 1, day: new Date(0) }, [1, 1]],
+  ['null selects the requests that omit a param', { team: 1, limit: null }, [1, 0]],
+] as const) {
+  test(`in an invalidation, ${what}`, async () => {
+    const { system, insert, writer, done, wait } = await startDesk();
+    const { client } = system.client('a');
+    const tables = [{ day: '2027-03-01' }, { limit: 5 }].map((more) => client.table(TICKETS, { team: 1, ...more }));
+    await wait(100);
+    insert(1);
+    assert.equal(await done(writer.invalidate(TICKETS, pattern)), true);
+    await wait(100);
+    assert.deepEqual(
+      tables.map(({ size }) => size),
+      rows,
+    );
   });
 }
 

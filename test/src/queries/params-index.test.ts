@@ -4,7 +4,10 @@ import { ParamsIndex } from '../../../dispatcher/dist/core/params-index.js';
 import { type ParamValues, valuesOf, valuesOfRequest } from '../../../dispatcher/dist/core/params-pattern.js';
 import fc from '../support/fast-check.js';
 
-const params = fc.dictionary(fc.constantFrom<string>('a', 'b', 'c'), fc.constantFrom<unknown>(1, 2, 'x', true, null));
+const params = fc.dictionary(
+  fc.constantFrom<string>('a', 'b', 'c'),
+  fc.constantFrom<unknown>(1, 2, 'x', true, null, [1, 2], [2, 'x'], []),
+);
 
 test('the index selects exactly the requests that have no other value for a given param', () => {
   const requests = fc.array(fc.record({ given: params, parsed: params, isDeleted: fc.boolean() }), { maxLength: 30 });
@@ -16,8 +19,11 @@ test('the index selects exactly the requests that have no other value for a give
       const isSelected = ({ given, parsed, isDeleted }: (typeof all)[number]) =>
         !isDeleted &&
         Object.entries(pattern).every(([name, value]) => {
-          const own: unknown[] = [given[name], parsed[name]].filter((each) => each !== undefined);
-          return own.length === 0 || own.includes(null) || own.includes(value);
+          const own: unknown[] = [given[name], parsed[name]].flat().filter((each) => each !== undefined);
+          const named = [value].flat();
+          return (
+            own.length === 0 || named.length === 0 || own.includes(null) || named.some((each) => own.includes(each))
+          );
         });
       assert.deepEqual(new Set(index.select(valuesOf(pattern))), new Set(all.filter(isSelected)));
     }),
