@@ -1,32 +1,12 @@
 import { TrunklineError } from '@trunkline/proto';
 import type { ProvidedTable, RowKey, RowOptions, TableHandler } from '@trunkline/publisher/core';
+import { PARSED_ROW } from '@trunkline/publisher/internal';
 import { asJson, parseBody, throwHidden } from './bodies.js';
 import { checkedHandler, ParsedRequest, type Report } from './requests.js';
 import type { Service } from './service.js';
 import { isPromise, ValidationError } from './validation.js';
 
 export type KeyOf = (row: unknown) => RowKey | (RowOptions & { readonly key: RowKey });
-
-/** An item of `replace`. It is parsed when the SDK asks for its key, so a large table is parsed in the SDK's time slices. */
-class Item {
-  row: unknown = undefined;
-
-  constructor(readonly given: unknown) {}
-
-  toJSON(): unknown {
-    return this.row;
-  }
-}
-
-/** Passes on anything but an iterable, which the SDK then refuses. */
-function itemsOf(rows: unknown): Iterable<Item> {
-  const isList = typeof rows === 'object' && rows !== null && Symbol.iterator in rows;
-  return isList ? wrapped(rows as Iterable<unknown>) : (rows as never);
-}
-
-function* wrapped(rows: Iterable<unknown>): Iterable<Item> {
-  for (const row of rows) yield new Item(row);
-}
 
 function pairOf(item: unknown): readonly [RowKey, unknown] {
   if (Array.isArray(item) && item.length === 2) return item as [RowKey, unknown];
@@ -62,10 +42,10 @@ export class Table extends ParsedRequest<ProvidedTable> {
   }
 
   readonly replace = (rows: unknown, keyOf?: KeyOf): Promise<void> =>
-    this.#table.replace(isPromise(rows) ? rows.then(itemsOf, throwHidden) : itemsOf(rows), (item) => {
-      const [key, row] = keyOf === undefined ? pairOf(item.given) : [keyOf(item.given), item.given];
-      item.row = parseRow(this.#service, key, row);
-      return key;
+    this.#table.replace(isPromise(rows) ? rows.then(undefined, throwHidden) : (rows as Iterable<unknown>), (item) => {
+      const [key, row] = keyOf === undefined ? pairOf(item) : [keyOf(item), item];
+      const keyed = typeof key === 'object' && key !== null && 'key' in key ? key : { key };
+      return { ...keyed, [PARSED_ROW]: asJson(parseRow(this.#service, key, row)) };
     });
 
   readonly set = (key: RowKey, row: unknown, options?: RowOptions): void => {

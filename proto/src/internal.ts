@@ -82,7 +82,7 @@ export {
   UpstreamRequest,
   Withdrawal,
 } from './wire/header-values.js';
-export { decodeIssues, encodeIssues, MAX_ISSUES } from './wire/issues.js';
+export { decodeIssues, encodeIssues, MAX_ISSUES, mayHaveIssues } from './wire/issues.js';
 export {
   checkPrecision,
   exactNumber,

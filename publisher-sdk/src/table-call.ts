@@ -20,6 +20,12 @@ import { TableSender } from './table-sender.js';
 /** Bytes of rows that are encoded per event-loop turn. A large table would otherwise stop the session's heartbeats. */
 const SLICE_BYTES = 512 * 1024;
 
+/**
+ * With its key, a contract's `keyOf` returns the row to send, so that a large table is parsed in time slices. The symbol
+ * is shared, because the provider may come from another copy of the SDK.
+ */
+export const PARSED_ROW = Symbol.for('trunkline.row');
+
 type KeyOf = (row: never) => RowKey | (Lenient<RowOptions> & { readonly key: RowKey });
 
 /** Adapts the handler of a table to a subscription. */
@@ -165,7 +171,8 @@ export class TableCall implements ProvidedTable {
       const item = items[next];
       if (typeof keyOf === 'function') {
         const key = keyOf(item as never);
-        if (typeof key === 'object' && key !== null && 'key' in key) add(key.key, item, key);
+        if (typeof key === 'object' && key !== null && 'key' in key)
+          add(key.key, PARSED_ROW in key ? key[PARSED_ROW] : item, key);
         else add(key, item);
       } else if (keyOf === undefined && Array.isArray(item) && item.length === 2) add(item[0], item[1]);
       else

@@ -23,9 +23,8 @@ export function checkPattern(rule: Rule, pattern: unknown, path = 'params'): voi
   }
   for (const [name, value] of Object.entries(pattern)) {
     const field = namedRule(rule, name);
-    // A null selects the requests that omit the field.
-    if (field !== undefined && value !== null) checkPattern(field, value, `${path}.${name}`);
-    else if (field === undefined && !allowsOtherFields(rule)) {
+    if (field !== undefined) checkPattern(field, value, `${path}.${name}`);
+    else if (!allowsOtherFields(rule)) {
       const known = shortened(fieldNamesOf(rule).join(', ')) || 'none';
       throw new TrunklineError('PARAMS_INVALID', `${path} has no field ${shown(name)}; its fields are: ${known}`);
     }

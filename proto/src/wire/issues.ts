@@ -15,7 +15,7 @@ function isIssue(value: unknown): value is ValidationIssue {
 }
 
 /**
- * Returns the well-formed issues of a PARAMS_INVALID that fit, or an empty string.
+ * Returns the well-formed issues of a refusal that fit, or an empty string.
  * @internal
  */
 export function encodeIssues({
@@ -25,7 +25,7 @@ export function encodeIssues({
   readonly code?: string | undefined;
   readonly issues?: unknown;
 }): string {
-  if (code !== 'PARAMS_INVALID' || !Array.isArray(issues)) return '';
+  if (!mayHaveIssues(code) || !Array.isArray(issues)) return '';
   let list = '';
   for (const { path, message } of issues.filter(isIssue)) {
     const item = JSON.stringify({ path, message });
@@ -47,3 +47,6 @@ export function decodeIssues(text: string | undefined): ValidationIssue[] | unde
     return undefined;
   }
 }
+
+/** @internal */
+export const mayHaveIssues = (code: string | undefined): boolean => code === 'PARAMS_INVALID' || code === 'REFUSED';

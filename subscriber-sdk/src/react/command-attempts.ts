@@ -17,7 +17,7 @@ const IDLE = { status: 'idle', value: undefined, error: undefined, issues: [] } 
 const PENDING = { ...IDLE, status: 'pending' } as const;
 
 function failure(error: TrunklineError): CommandResult<never> {
-  const issues = error.code === 'PARAMS_INVALID' ? (error.issues ?? [{ path: [], message: error.message }]) : [];
+  const issues = error.issues ?? (error.code === 'PARAMS_INVALID' ? [{ path: [], message: error.message }] : []);
   return { status: isOutcomeUnknown(error) ? 'unknown' : 'failed', value: undefined, error, issues };
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { command, defineContract } from '@trunkline/contract';
-import { decodeIssues, encodeIssues, MAX_ISSUES } from '@trunkline/proto/internal';
+import { decodeIssues, encodeIssues, MAX_ISSUES, TrunklineError } from '@trunkline/proto/internal';
 import { z } from 'zod';
 import { startWith } from './system.js';
 
@@ -22,6 +22,17 @@ for (const [name, schema] of Object.entries({ synchronous: items, asynchronous: 
       await assert.rejects(place({ items: ['a', 'bb', 'c'] }), { code: 'PARAMS_INVALID', issues });
   });
 }
+
+test("a handler's refusal with issues settles the unknown outcome of an idempotent command", async (t) => {
+  const shop = defineContract({ place: command(1, { idempotent: true }) });
+  const { provider, client, done } = await startWith(t, shop);
+  const issues = [{ path: ['name'], message: 'is taken' }];
+  const thrown = [new Error('the database is down'), new TrunklineError('REFUSED', 'the name is taken', { issues })];
+  provider.provideCall(shop.place, () => Promise.reject(thrown.shift()));
+  const place = () => done(client.command(shop.place, { execution: 'a' }));
+  await assert.rejects(place(), { code: 'OUTCOME_UNKNOWN' });
+  await assert.rejects(place(), { code: 'REFUSED', issues });
+});
 
 test('only well-formed issues that fit are sent and received', () => {
   const issues = Array.from({ length: 500 }, (_, index) => ({ path: ['items', index], message: 'too short' }));

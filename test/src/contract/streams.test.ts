@@ -189,6 +189,34 @@ test('a table takes rows, pairs, promises and changes', async (t) => {
   assert.deepEqual(states, [{ k1: '1', k2: '2' }, { a: '3' }, { a: '3', b: '4' }, { b: '4' }]);
 });
 
+test('a table sends no field that the toJSON of a row hides', async (t) => {
+  class Clerk {
+    readonly stored = { password: 'secret', changed: new Set() };
+    readonly id = 1;
+    toJSON() {
+      return { id: this.id };
+    }
+  }
+  const staff = defineContract({
+    open: table(1, { body: z.unknown() }),
+    loose: table(2, { body: z.looseObject({ id: z.int() }) }),
+  });
+  const { provider, client, system, errors } = await startWith(t, staff);
+  provider.provideQuery(
+    staff.open,
+    () => [new Clerk()],
+    () => 'a',
+  );
+  provider.provideTable(staff.loose, ({ replace }) => replace([['a', new Clerk() as never]]));
+  const tables = [client.table(staff.open), client.table(staff.loose)];
+  await system.advance(100);
+  assert.deepEqual(
+    tables.map((each) => [...each]),
+    [[['a', { id: 1 }]], []],
+  );
+  assert.match(errors[0]!.message, /a Set/);
+});
+
 for (const method of ['set', 'replace'] as const) {
   test(`an invalid row in ${method} makes the table stale until its handler has run again`, async (t) => {
     const { provider, client, system, errors } = await startWith(t, shop);

@@ -25,7 +25,8 @@ for (const [code, params, cause] of [
 
 for (const [what, pattern, rows] of [
   ['a Date matches every day', { team: 1, day: new Date(0) }, [1, 1]],
-  ['null selects the requests that omit a param', { team: 1, limit: null }, [1, 0]],
+  ['null matches every value', { team: 1, limit: null }, [1, 1]],
+  ['a value spares the requests with another', { team: 1, limit: 6 }, [1, 0]],
 ] as const) {
   test(`in an invalidation, ${what}`, async () => {
     const { system, insert, writer, done, wait } = await startDesk();
