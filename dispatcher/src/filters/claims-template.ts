@@ -56,6 +56,17 @@ export class ClaimsTemplate {
     return this.references.length > 0;
   }
 
+  /** Whether the result can depend on a variable other than `claims`. */
+  get usesOtherVariables(): boolean {
+    const uses = (node: ASTNode, known: readonly unknown[]): boolean => {
+      if (node.op === 'id') return !known.includes(node.args);
+      const operands = children(node);
+      const bound = node.op === 'rcall' && MACROS.has(node.args[0]) ? [operands[1]?.args] : [];
+      return operands.some((operand, index) => uses(operand, index === 0 ? known : [...known, ...bound]));
+    };
+    return this.root === undefined || uses(this.root, [NAME]);
+  }
+
   /** The expression with an unknown value in place of `claims`. Its errors have the same positions as the original's. */
   get placeholder(): string {
     return this.replace(() => ['body'.padEnd(NAME.length), NAME.length]);

@@ -1,6 +1,6 @@
 // The findings about the roles of end users, which are those that are open to JWTs or anonymous clients.
 import type { AccessDefinition } from '../../access/access.js';
-import { joinedCodes, type RoleDefinition } from '../../access/role.js';
+import { allCodes, joinedCodes, type RoleDefinition } from '../../access/role.js';
 import { listText } from '../../core/words.js';
 import { ClaimsTemplate } from '../../filters/index.js';
 import { ForwardingTable } from '../../routing/forwarding-table.js';
@@ -12,7 +12,12 @@ import type { Entries, Entry, Finding, ValidFile } from './finding.js';
 
 const CLAIMS = `compare its params with "claims" in the role's "restrict"`;
 
-const readsClaims = (expression: string): boolean => new ClaimsTemplate(expression).usesClaims;
+/** A condition on claims alone, such as a verified address, decides nothing about a service unless it is written for it. */
+function separates(expression: string, isForAllServices = true): boolean {
+  const template = new ClaimsTemplate(expression);
+  return template.usesClaims && (!isForAllServices || template.usesOtherVariables);
+}
+
 const pathOf = ({ name }: RoleDefinition) => ['access', 'roles', name];
 
 /** In a file with an authorizer, no service is public by omission, whether or not a contract defines it. */
@@ -29,7 +34,11 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
   for (const role of roles) {
     yield* roleFindings(role, access);
     yield* sharedStateFindings(role);
-    const restricted = joinedCodes((role.restrictions ?? []).filter(({ expression }) => readsClaims(expression)));
+    const restricted = joinedCodes(
+      (role.restrictions ?? []).filter(({ expression, ...range }) =>
+        separates(expression, without(allCodes(), [range]).length === 0),
+      ),
+    );
     const open = new Set<ServiceDefinition>();
     for (const { service, ...range } of pieces) {
       const codes = common([range], role.codes.subscribe);
@@ -50,7 +59,7 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
           isFatal: true,
         };
     }
-    for (const { code } of readsClaims(role.filter) ? [] : queues) {
+    for (const { code } of separates(role.filter) ? [] : queues) {
       if (common([{ from: code, to: code }], role.codes.consume).length === 0) continue;
       yield anyUser(role, entries.ofQueue(code), 'consume', `use "claims" in the role's "filter"`);
     }
@@ -59,7 +68,7 @@ export function* endUserFindings(file: ValidFile, entries: Entries): Generator<F
 
 /** A filter hides the responses of other users, but a call for another user would still run. */
 function isSeparated(service: ServiceDefinition, { filter }: RoleDefinition): boolean {
-  return needsUser(service) || (!declaresRuns(service) && readsClaims(filter));
+  return needsUser(service) || (!declaresRuns(service) && separates(filter));
 }
 
 function anyUser(role: RoleDefinition, service: Entry, verb: string, remedy: string): Finding {

@@ -28,6 +28,17 @@ test('a filter does not protect a call, which would still run', () => {
   assert.equal(errors({ role, service: { kind: 'call', deadline: '1s' } }).length, 1);
 });
 
+test('a condition on claims alone protects only the service for which it is written', () => {
+  for (const rule of ['claims.email_verified == true', 'claims.groups.exists(name, name == "staff")']) {
+    const roles = [{ restrict: { all: rule } }, { filter: rule }, { restrict: { rooms: rule } }];
+    assert.deepEqual(
+      roles.map((role) => errors({ role }).length),
+      [1, 1, 0],
+    );
+  }
+  assert.deepEqual(errors({ role: { restrict: { all: 'params.team in claims.teams' } } }), []);
+});
+
 for (const [what, choice] of Object.entries({
   perUser: { service: { perUser: true } },
   authorize: { service: { authorize: 1 } },
