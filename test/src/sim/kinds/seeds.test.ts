@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { assertSeedsPass } from './run-seeds.js';
 import { simulateKinds } from './simulation.js';
 
-test('values, events and tables without options are current in 20 seeds, which reach every kind of trouble', () =>
-  assertSeedsPass(20, 1));
+test('values, events and tables without options are current in 30 seeds, which reach every kind of trouble', () =>
+  assertSeedsPass(30, 1));
 
 test('a seed of the kinds replays identically, with and without a trace', async () => {
   assert.deepEqual(await simulateKinds(3), await simulateKinds(3, () => {}));
