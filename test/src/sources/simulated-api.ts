@@ -149,7 +149,7 @@ export class SimulatedApi {
 
   /** @param id The param `id`, or all params. */
   subscribe(id: number | object, service = 0): RecordingSubscription {
-    const subscription = new RecordingSubscription(typeof id === 'number' ? { id } : id);
+    const subscription = new RecordingSubscription(typeof id === 'object' ? id : { id });
     const definition = this.services[service]!;
     if (definition.every !== undefined) subscription.recordAssumedState();
     subscription.leave = this.source.join(definition, subscription.outlet(definition, this.statistics));
