@@ -41,8 +41,6 @@ test('every code block that calls another system is run against its outages', ()
   const covered: Record<string, string[]> = {
     'docs/queues.md': WORKERS,
     'docs/tables.md': TABLES,
-    // `tenants.test.ts` runs it against both outages.
-    'docs/tenants.md': ['fetch(url'],
     'docs/providers.md': ['weather.example'],
     'docs/http.md': ['fetchEventSource'],
     // `browser/notifications.test.ts` makes the token route fail.

@@ -256,7 +256,7 @@ const GAPS: readonly Allowance[] = [
     ...GAP,
     workload: /-recording$/,
     during: /^(replicated|fixed-home): start$/,
-    page: 'publishing.md',
+    page: 'queue-reference.md',
     sentence: 'a takeover of the queue, or a move of the stream to another node',
   },
   { ...EDGE_FAILOVER, workload: /^(streams|kinds)\//, during: /^relay: .*provider/ },

@@ -1,16 +1,20 @@
-// Runs the recipe of docs/tenants.md with a healthy endpoint, one that is gone, and two that begin with an outage.
+// Runs examples/tenants with a healthy endpoint, one that is gone, and two that begin with an outage.
 import assert from 'node:assert/strict';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { codeBlocks, failingApi, OUTAGES } from '../docs/failing-system.js';
+import { read } from '../docs/repository.js';
 import { connectClient } from '../sources/harness.js';
 import { runScript } from '../support/command.js';
 import { trunklineInProcess } from '../support/in-process-command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { until } from '../support/wait.js';
-import { codeBlocks, failingApi, OUTAGES } from './failing-system.js';
 
 const EVENTS = ['order.created', 'order.paid', 'order.shipped'];
-const [configuration, publisher, worker, purge, redrive] = codeBlocks('docs/tenants.md');
+const [configuration, publisher, worker] = ['trunkline.json', 'publish.mjs', 'worker.mjs'].map((name) =>
+  read(`examples/tenants/${name}`),
+);
+const [, purge, redrive] = codeBlocks('examples/tenants/README.md');
 
 for (const outage of OUTAGES) {
   test(`the recipe for many tenants isolates an endpoint that ${outage}, and keeps its order`, async (t) => {
