@@ -1,4 +1,4 @@
-# docs/runbook.md says what to do about each alert.
+# "Alerts" in docs/troubleshooting.md says what to do about each alert.
 groups:
   - name: trunkline
     rules:

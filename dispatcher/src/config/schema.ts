@@ -63,7 +63,7 @@ export const service = section(
 
 /** The top-level options apart from `settings`. */
 export const fileOptions = {
-  $schema: string('a string', 'Path or URL of the [JSON Schema](configuration.md#editor-support), for editors.'),
+  $schema: string('a string', 'Path or URL of the JSON Schema, for editors.'),
   contracts: contractsOption,
   services: list(
     'a list of services',

@@ -1,25 +1,38 @@
 // Runs the programs of the guides that use third-party packages, as a user would.
 import assert from 'node:assert/strict';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { type RunningCommand, runScript, trunkline } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { read, root } from './repository.js';
+import { filesUnder, read, root } from './repository.js';
 
-/** Starts a page's services, and writes its programs to a project that has the package `name` from `modules`. */
-async function follow(t: TestContext, page: string, modules: string, name: string) {
+/** Returns the services of an example's folder, and its programs by file name. */
+function exampleIn(folder: string) {
+  const programs = filesUnder(folder, '.mjs').map((path) => [basename(path), read(path)] as const);
+  return { services: JSON.parse(read(`${folder}/trunkline.json`)).services, programs };
+}
+
+/** Returns the same for the code blocks of a page. */
+function exampleOn(page: string): ReturnType<typeof exampleIn> {
   const text = read(page);
-  const { address } = await InProcessDaemon.start(t, JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(text)![1]!));
+  const blocks = [...text.matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm)];
+  const programs = blocks.map(([, file, code]) => [file!, code!] as const);
+  return { services: JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(text)![1]!), programs };
+}
+
+/** Starts an example's services, and writes its programs to a project that has the package `name` from `modules`. */
+async function follow(t: TestContext, example: ReturnType<typeof exampleIn>, modules: string, name: string) {
+  const { address } = await InProcessDaemon.start(t, example.services);
   const cwd = temporaryFolder(t);
   mkdirSync(join(cwd, 'node_modules'));
   symlinkSync(root, join(cwd, 'node_modules/trunkline'));
   symlinkSync(join(root, modules, name), join(cwd, 'node_modules', name));
-  for (const [, file, code] of text.matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm))
-    writeFileSync(join(cwd, file!), code!.replaceAll('tcp://127.0.0.1:7400', address));
+  for (const [file, code] of example.programs)
+    writeFileSync(join(cwd, file), code.replaceAll('tcp://127.0.0.1:7400', address));
   return { address, run: (file: string) => runScript(t, [file], { cwd }) };
 }
 
@@ -31,8 +44,8 @@ async function spanOf(program: RunningCommand, name: string) {
   return { trace: field('traceId'), id: field('id'), parent: field('  spanId') };
 }
 
-test('the tracing guide follows one trace through a call and a job', requires('opentelemetry'), async (t) => {
-  const { address, run } = await follow(t, 'docs/tracing.md', 'test/tools/node_modules', '@opentelemetry');
+test('the tracing example follows one trace through a call and a job', requires('opentelemetry'), async (t) => {
+  const { address, run } = await follow(t, exampleIn('examples/tracing'), 'test/tools/node_modules', '@opentelemetry');
   const [worker, provider, caller] = [run('worker.mjs'), run('provider.mjs'), run('caller.mjs')];
   assert.equal(await caller.exited, 0, caller.err + provider.err);
   const checkout = await spanOf(caller, 'checkout');
@@ -48,7 +61,7 @@ test('the tracing guide follows one trace through a call and a job', requires('o
 });
 
 test('the protobuf example answers its caller, trunkline request --raw and a filter', async (t) => {
-  const { address, run } = await follow(t, 'docs/binary-bodies.md', 'node_modules', 'protobufjs');
+  const { address, run } = await follow(t, exampleOn('docs/binary-bodies.md'), 'node_modules', 'protobufjs');
   const [provider, caller] = [run('provider.mjs'), run('caller.mjs')];
   assert.deepEqual([await caller.exited, caller.out], [0, '42.5\n'], caller.err + provider.err);
 

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { MEMORY_LIMIT_MIB } from './configuration.js';
 import type { System } from './system.js';
 
-/** Resident memory exceeds the limit by at most 25% (memory.md). */
+/** Resident memory exceeds the limit by at most 25% (running.md). */
 const MEMORY = { limit: MEMORY_LIMIT_MIB * 1.25, periodMs: 1 };
 /** Several times the workloads' traffic, and far less than a retry loop without backoff sends. */
 const PACKETS = { limit: 20_000, periodMs: 10_000 };

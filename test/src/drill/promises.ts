@@ -50,7 +50,7 @@ export const RESENT = 'kinds/resent-call';
 export const LIST_EVERY_MS = 3000;
 /** A stale stream is listed at once (console.md), but a node may wait 3 seconds for the others. */
 const STALE_LISTED_MS = 3000;
-/** Failing calls need 6 seconds to make up 10% of a minute, and are listed 20 seconds later (monitoring.md). */
+/** Failing calls need 6 seconds to make up 10% of a minute, and are listed 20 seconds later (troubleshooting.md). */
 const FAILING_LISTED_MS = 26_000;
 /** A backlog is listed after a minute without a consumer, whose absence two samples must show (monitoring.md). */
 export const UNATTENDED_LISTED_MS = 70_000;

@@ -76,8 +76,8 @@ test(
   },
 );
 
-test('the runbook has an entry for every alert and every cause of failure', () => {
-  const runbook = readFileSync(join(repository, 'docs', 'runbook.md'), 'utf8');
+test('the troubleshooting page has an entry for every alert and every cause of failure', () => {
+  const runbook = readFileSync(join(repository, 'docs', 'troubleshooting.md'), 'utf8');
   const alerts = [...readFileSync(join(monitoring, 'alerts.yml'), 'utf8').matchAll(/alert: (\w+)/g)].map(
     ([, name]) => name,
   );

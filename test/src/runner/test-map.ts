@@ -113,6 +113,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   examples: ['examples'],
   'examples/orders': ['browser/orders'],
   'examples/sources': ['examples/sources', 'sources/catalogue'],
+  'examples/tracing': ['docs/guide-programs'],
   'examples/web': ['browser/pages', 'browser/event-source', 'docs/event-source-pages'],
   scripts: [BASIC, 'api', 'package'],
   site: ['docs/site'],

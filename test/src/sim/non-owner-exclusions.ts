@@ -27,7 +27,7 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
   },
   {
     reason:
-      'A plan counts the clients of the node that reloads (docs/reloading.md), and the test reads that of the owner.',
+      'A plan counts the clients of the node that reloads (docs/running.md), and the test reads that of the owner.',
     tests: ['dispatcher/reload/plan: the plan warns of subscriptions whose delivery mode'],
   },
   {

@@ -67,7 +67,7 @@ const acknowledgement = section('', {
 
 export const acknowledgeOption = list(
   'a list such as [{"finding": "any-user", "service": "prices"}]',
-  'The [findings of `check --production`](production.md#acknowledging-a-finding) that are accepted. Each entry has a `finding`, its `role`, `service` or `listener`, and optionally a `reason`.',
+  'The [findings of `check --production`](deployment.md#acknowledging-a-finding) that are accepted. Each entry has a `finding`, its `role`, `service` or `listener`, and optionally a `reason`.',
   acknowledgement,
 );
 

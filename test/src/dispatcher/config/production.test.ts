@@ -163,7 +163,7 @@ test('every finding is tested and documented', () => {
   const names = Object.keys(findingSubjects);
   assert.deepEqual(new Set(mistakes.flatMap(([, , found]) => found)), new Set(names));
   assert.deepEqual(
-    [...read('docs/production.md').matchAll(/^\| `([a-z-]+)` /gm)].map(([, name]) => name),
+    [...read('docs/deployment.md').matchAll(/^\| `([a-z-]+)` /gm)].map(([, name]) => name),
     names,
   );
 });
