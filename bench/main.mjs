@@ -30,6 +30,7 @@ const files = [
   'bad-day',
   'nodes',
   'replicated',
+  'survey',
 ];
 /** Minimum share of CPU steal time that is mentioned in the report. */
 const MIN_REPORTED_STEAL = 0.002;
@@ -40,6 +41,7 @@ const systemsOf = {
   'bad-day': badDaySystemNames,
   nodes: ['trunkline', 'nats'],
   replicated: ['trunkline', 'nats', 'rabbitmq'],
+  survey: ['trunkline'],
 };
 const loaders = {
   live: loadSystem,
@@ -48,6 +50,7 @@ const loaders = {
   'bad-day': loadQueueSystem,
   nodes: loadSystem,
   replicated: loadSystem,
+  survey: loadSystem,
 };
 /** Systems that show a limit or a variant of Trunkline, and are not products that one would choose instead. */
 const BASELINES = [

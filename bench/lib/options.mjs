@@ -9,6 +9,7 @@ export const usage = `Usage:
   npm run bench -- bad-day [options]  Large queues with retries, delays, expiry and overflow
   npm run bench -- nodes [options]    Clusters
   npm run bench -- replicated [options]  Replicated queues on three nodes
+  npm run bench -- survey [options]   The CPU time of features on realistic bodies, beside baselines
   npm run bench -- live queues [options]  Several groups in one run
 
 Options:
@@ -58,6 +59,7 @@ export function readOptions(args, systems) {
   const against = resolve(process.env.INIT_CWD ?? '', values.against);
   if (!existsSync(join(against, 'subscriber-sdk/dist')))
     throw new Error(`--against: ${against} is not a built checkout`);
+  if (groups.includes('survey')) throw new Error('--against: the survey compares with its own baselines');
   if (peers !== undefined) throw new Error('use either --against or --peers');
   return { ...options, against, peers: ['trunkline-ws'] };
 }

@@ -55,6 +55,8 @@ const trunkline = {
     contracts,
     access: initialAccess,
     tokens,
+    sources,
+    dataDirectory,
     services = SERVICES,
     pollMs,
   } = {}) {
@@ -70,6 +72,8 @@ const trunkline = {
           defaults,
           modules,
           contracts,
+          sources,
+          dataDirectory,
           services,
           access,
           tokens,
