@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Address, formatAddress, parseAddress, TrunklineError } from '@trunkline/proto/internal';
+import { parseWebAddress } from '../../../../proto/dist/transports/address.js';
 import fc from '../../support/fast-check.js';
 
 const tcp = (host: string, port: number): Address => ({ scheme: 'tcp', host, port });
@@ -111,6 +112,14 @@ test('rejects invalid addresses with the reason', () => {
       );
     }
   }
+});
+
+test('a browser parses WebSocket addresses alike, and refuses all others', () => {
+  for (const text of ['ws://localhost', 'wss://[::1]:8443/live'])
+    assert.deepEqual(parseWebAddress(text), parseAddress(text));
+  for (const text of ['tcp://127.0.0.1:7400', 'https://localhost', 'nowhere'])
+    assert.throws(() => parseWebAddress(text), { code: 'ADDRESS_INVALID', message: /only to ws:\/\/ and wss:/ }, text);
+  assert.throws(() => parseWebAddress('ws://[1::2::3]'), /not an IPv6 address/);
 });
 
 test('rejects wildcard hosts and ports when connecting', () => {
