@@ -1,12 +1,11 @@
 // Converts the schema of a definition to JSON Schema.
 import type { Schema } from './schema.js';
+import { isZodMini, zodMiniConverter } from './zod-mini.js';
 
 export type Side = 'input' | 'output';
 export type Json = Record<string, unknown>;
 /** The extension that Standard JSON Schema adds to a schema. */
-export type Converter = {
-  readonly jsonSchema?: Record<Side, (options: { target: string; libraryOptions?: Json }) => Json>;
-};
+export type Converter = Record<Side, (options: { target: string; libraryOptions?: Json }) => Json>;
 
 /** Valibot converts a loose object or tuple like any other, so a dispatcher would refuse or remove its further parts. */
 const LOOSE = new Map<unknown, Json>([
@@ -18,12 +17,22 @@ const valibotOptions = {
     LOOSE.has(valibotSchema.type) ? { ...jsonSchema, ...LOOSE.get(valibotSchema.type) } : undefined,
 };
 
-export function jsonSchemaOf(schema: Schema, side: Side): Json {
-  const { vendor, jsonSchema } = schema['~standard'] as Schema['~standard'] & Converter;
-  if (jsonSchema === undefined) throw new Error(`this ${vendor} schema does not implement Standard JSON Schema`);
+/**
+ * @param module The path of the module that defines the schema, if it is known.
+ * @throws Error The schema's library offers no conversion.
+ */
+export function converterOf(schema: Schema, module?: string): Converter {
+  const { vendor, jsonSchema } = schema['~standard'] as Schema['~standard'] & { jsonSchema?: Converter };
+  if (jsonSchema !== undefined) return jsonSchema;
+  if (isZodMini(schema)) return zodMiniConverter(schema, module);
+  throw new Error(`this ${vendor} schema does not implement Standard JSON Schema`);
+}
+
+export function jsonSchemaOf(schema: Schema, side: Side, module?: string): Json {
+  const { vendor } = schema['~standard'];
   const options = { target: 'draft-2020-12', ...(vendor === 'valibot' && { libraryOptions: valibotOptions }) };
   // The copy also proves that the file can hold the schema.
-  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(jsonSchema[side](options)));
+  const { $schema: _, ...converted } = JSON.parse(JSON.stringify(converterOf(schema, module)[side](options)));
   return converted;
 }
 
