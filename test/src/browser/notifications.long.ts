@@ -126,7 +126,7 @@ test('an EventSource renews its cookie, which expires with its token', requires(
     import { followStream } from '/follow-stream.js';
     const user = 'ada';
     const listeners = { message: ({ text }) => document.querySelector('ul').append(text) };
-    window.unfollow = ${blocksOf('docs/login.md')('js')}</script>`,
+    window.unfollow = ${blocksOf('examples/login/README.md')('js')}</script>`,
   );
   const browser = await Browser.start(t);
   const tab = await openTab(browser, `${site.url}/login.php?user=ada`);

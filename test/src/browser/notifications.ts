@@ -61,7 +61,7 @@ export async function startSite(
   write('public/login.php', blockOf('php', 2));
   write('public/stored.php', blockOf('php', 3));
   write('public/index.html', blockOf('html'));
-  write('public/cookie.php', blocksOf('docs/login.md')('php'));
+  write('public/cookie.php', read('examples/login/cookie.php'));
   write('public/follow-stream.js', read('examples/web/follow-stream.js'));
   const options = { cwd, env: { ...process.env, JWT_SECRET: SECRET } };
   const backend = `127.0.0.1:${await freePort()}`;

@@ -111,6 +111,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'docs/tutorial.md': [...MANUAL_CHECKS, 'docs/tutorial', 'cli/template'],
   'docs/monitoring': ['monitoring'],
   examples: ['examples'],
+  'examples/login': ['dispatcher/http/clients/login', 'browser/notifications'],
   'examples/orders': ['browser/orders'],
   'examples/sources': ['examples/sources', 'sources/catalogue'],
   'examples/tracing': ['docs/guide-programs'],

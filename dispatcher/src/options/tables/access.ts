@@ -167,7 +167,7 @@ const jwt = section(
   {
     issuer: short(
       'a string',
-      "Required value of the `iss` claim. `jwksUrl` needs it. Without `jwksUrl`, `keysFile` and `secret`, the dispatcher finds the [identity provider's](jwt.md#identity-providers) keys at this URL.",
+      "Required value of the `iss` claim. `jwksUrl` needs it. Without `jwksUrl`, `keysFile` and `secret`, the dispatcher finds the [identity provider's](authentication.md#identity-providers) keys at this URL.",
     ),
     jwksUrl: long('a URL', 'URL of the signing keys (JWKS).'),
     privateNetwork: flag(
@@ -178,7 +178,7 @@ const jwt = section(
       .storedAs('keys'),
     secret: either(
       SECRETS,
-      'The [shared secret](jwt.md#shared-secrets) for HS256 tokens, of at least 32 bytes, or a list of up to 8 during a rotation.',
+      'The [shared secret](authentication.md#shared-secrets) for HS256 tokens, of at least 32 bytes, or a list of up to 8 during a rotation.',
       secret('').convert((one): readonly string[] => [one]),
       list(SECRETS, '', secret('')).with({ minItems: 1, maxItems: 8, writeOnly: true }),
     ).with({ writeOnly: true }),
@@ -211,11 +211,11 @@ const jwt = section(
     clockTolerance: durationOrZero('Allowed clock skew for the `exp` and `nbf` claims.').default('5s'),
     user: short(
       'the name of a claim',
-      'Name or dotted path of the claim that [names the user](jwt.md#naming-the-user), as a string or an integer.',
+      'Name or dotted path of the claim that [names the user](authentication.md#naming-the-user), as a string or an integer.',
     ).having({ defaultText: '`sub`, if it is a string' }),
     roles: list(
       'a list of role names',
-      'The [roles that a token can claim](jwt.md#limiting-roles-and-lifetime). Others are never granted. `defaultRole` need not be listed.',
+      'The [roles that a token can claim](authentication.md#limiting-roles-and-lifetime). Others are never granted. `defaultRole` need not be listed.',
       roleName('A role that a token can claim.'),
     )
       .with(distinct)

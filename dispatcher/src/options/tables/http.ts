@@ -32,7 +32,7 @@ export const httpOptions = {
   cookie: matching(
     "^[\\w!#$%&'*+.^`|~-]{1,256}$",
     'a cookie name such as "trunkline"',
-    'Name of a [cookie that carries the token](login.md#a-token-in-a-cookie) for `GET …/stream` and `GET …/value`.',
+    'Name of a [cookie that carries the token](authentication.md#a-token-in-a-cookie) for `GET …/stream` and `GET …/value`.',
   ).restart('never'),
   basePath: matching(
     patterns.basePath,

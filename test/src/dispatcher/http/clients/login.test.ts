@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { blocksOf } from '../../../docs/repository.js';
+import { read } from '../../../docs/repository.js';
 import { temporaryFolder } from '../../../support/cli-daemon.js';
 import { SSE } from '../../../support/event-reader.js';
 import { startNginx } from '../../../support/nginx.js';
@@ -13,16 +13,15 @@ import { SECRET, signWithSecret } from '../../../support/shared-secret.js';
 import { namedToken } from '../../access/secured-daemon.js';
 import { failure, Site } from './site.js';
 
-const blockOf = blocksOf('docs/login.md');
 const LISTED = 'https://shop.example.com';
 const STREAM = '/services/inbox/stream?params.user=ada';
 const VALUE = '/services/inbox/value?params.user=ada';
 const token = signWithSecret({ sub: 'ada' });
 const cookie = `trunkline=${token}`;
 
-/** Starts the manual's configuration, with a provider that has sent Ada one message. */
+/** Starts the example's configuration, with a provider that has sent Ada one message. */
 async function start(t: TestContext): Promise<Site> {
-  const { services, http, access, trustedProxies } = JSON.parse(blockOf('json'));
+  const { services, http, access, trustedProxies } = JSON.parse(read('examples/login/trunkline.json'));
   const site = await Site.start(t, services, {
     trustedProxies,
     http: { ...http, address: '127.0.0.1:0', origins: [LISTED] },
@@ -88,7 +87,7 @@ test('nginx exchanges an opaque session for a token with auth_request', requires
   t.after(() => application.close());
   await once(application, 'listening');
   const port = await freePort();
-  const server = blockOf('nginx')
+  const server = read('examples/login/nginx.conf')
     .replaceAll(':3000', `:${(application.address() as AddressInfo).port}`)
     .replace('http://127.0.0.1:7480', site.url);
   await startNginx(t, temporaryFolder(t), port, server);
