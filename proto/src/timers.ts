@@ -4,6 +4,7 @@ import type { Clock } from './ports.js';
 /**
  * Maximum timer delay in milliseconds: 2^31-1, just under 25 days.
  * @internal
+ * @limit Delay of a timer, such as a return handler's `lane.hold` | {count} ms | The delay is shortened.
  */
 export const MAX_DELAY = 2147483647;
 

@@ -7,7 +7,10 @@ import {
   TrunklineError,
 } from '@trunkline/proto/internal';
 
-/** Longest error message that subscribers receive. A message beyond the dispatcher's size limit would end the session. */
+/**
+ * Longest error message that subscribers receive. A message beyond the dispatcher's size limit would end the session.
+ * @limit Error message of a handler | {count} characters | Truncated
+ */
 const MAX_MESSAGE = 8192;
 
 /** Codes of failures. A handler that throws one has not refused its request on purpose. */

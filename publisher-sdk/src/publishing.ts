@@ -26,6 +26,8 @@ import { checkSignal, hasId, knownInMessage, type PublishOptions, timeoutOf } fr
 /**
  * Maximum number of unconfirmed messages per provider, across all queues. At this limit, `publish` rejects with
  * LIMIT_EXCEEDED.
+ * @commonLimit Unconfirmed publishes or pushes of a provider | {count} or {bytes MAX_UNCONFIRMED_BYTES} | Rejected, but
+ * `publishMany` waits.
  */
 export const MAX_UNCONFIRMED = 65_536;
 /** Maximum total size of a provider's unconfirmed messages, in bytes. */

@@ -27,7 +27,11 @@ import { MAX_UNCONFIRMED, MAX_UNCONFIRMED_BYTES } from './publishing.js';
 import type { PushOptions, PushResult } from './push.js';
 
 const DEFAULT_TIMEOUT = 10_000;
-/** Maximum number of sent pushes without an answer. Their size is limited to the dispatcher's receive window. */
+/**
+ * Maximum number of sent pushes without an answer. Their size is limited to the dispatcher's receive window.
+ * @limit Pushes of a provider that are at the dispatcher | {count}, or `session.receiveWindow` | Further ones wait in
+ * the SDK, within their timeout.
+ */
 const MAX_UNANSWERED = 4096;
 /** The dispatcher gives up this much earlier, so that its more precise error arrives in time: a fraction, and in ms. */
 const MARGIN = 1 / 10;

@@ -9,6 +9,10 @@ import type { RespondOptions } from './subscription.js';
 /**
  * How much `respond` may buffer for one stream and for the whole session, as multiples of the dispatcher's receive
  * window. Later responses get little, so that they do not lag far behind. The two totals are separate.
+ * @commonLimit Initial responses that a provider buffers | {count INITIAL.own} receive windows per stream, and
+ * {count INITIAL.total} in all | `respond` returns `false`.
+ * @commonLimit Later responses that a provider buffers | {share LATER.own} receive window per stream, and
+ * {count LATER.total} in all | `respond` returns `false`.
  */
 const INITIAL = { own: 8, total: 64 };
 const LATER = { own: 1 / 4, total: 8 };

@@ -1,6 +1,10 @@
 import { TrunklineError } from '@trunkline/proto';
 
-/** The most keys that a dispatcher can retain for a stream. */
+/**
+ * The most keys that a dispatcher can retain for a stream.
+ * @commonLimit Rows of a provided table, and its changes during a `replace` | {count}, or {count MAX_MEBIBYTES} MiB |
+ * The table ends with `LIMIT_EXCEEDED`.
+ */
 export const MAX_ROWS = 1_000_000;
 const MAX_MEBIBYTES = 256;
 

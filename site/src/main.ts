@@ -8,6 +8,7 @@ import { configure, MERMAID_FILE } from './config.js';
 import { readManifest } from './manifest.js';
 import { llmsText, outlineOf } from './outline.js';
 import { collectPages } from './pages.js';
+import { writeReference } from './reference.js';
 import { writeSearchIndex } from './search.js';
 
 const usage = `Usage: npm run docs -- [options]
@@ -32,7 +33,11 @@ async function main(): Promise<void> {
     mkdirSync(dirname(join(staging, path)), { recursive: true });
     writeFileSync(join(staging, path), content);
   }
-  const outline = [...outlineOf(manual), await writeApiReference(root, manifest, staging)];
+  const outline = [
+    ...outlineOf(manual),
+    await writeReference(root, staging),
+    await writeApiReference(root, manifest, staging),
+  ];
   const config = configure({ root, staging, output, manifest, outline });
   await build({ docDirectory: staging, config });
 

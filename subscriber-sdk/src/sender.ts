@@ -1,6 +1,6 @@
 import { aborted, onAbort, type Session, TrunklineError } from '@trunkline/proto/internal';
 
-/** Maximum number of application-defined messages that may wait for credit. */
+/** @limit Application messages that wait for credit in a client | {count} | Rejected */
 const MAX_WAITING = 1024;
 
 interface SendWaiter {

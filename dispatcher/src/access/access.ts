@@ -129,9 +129,13 @@ export interface Principal {
 /**
  * Maximum token length, in characters. Longer tokens are rejected without being examined. As an HTTP Basic password, a
  * token of this length still fits in the 32 KiB of request headers.
+ * @commonLimit Token or password | {count} characters | The login fails.
  */
 const MAX_TOKEN = 20 * 1024;
-/** Length to which the name in a JWT is cut, in characters. */
+/**
+ * Length to which the name in a JWT is cut, in characters.
+ * @limit Name in a JWT, for a per-user service | {count MAX_JWT_NAME - 1} characters | `FORBIDDEN`
+ */
 export const MAX_JWT_NAME = 256;
 /** The claims that differ between two tokens with otherwise equal contents. */
 const PER_TOKEN_CLAIMS = ['exp', 'iat', 'nbf', 'jti'];

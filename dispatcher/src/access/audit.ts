@@ -1,7 +1,10 @@
 import { type Log, printableJson, silentLog } from '@trunkline/proto/internal';
 import { RecentEntries } from './recent-entries.js';
 
-/** Number of operators' actions, and of other entries, that are kept for the audit view. */
+/**
+ * Number of operators' actions, and of other entries, that are kept for the audit view.
+ * @limit Audit entries in memory | {count} admin actions and {count} others | Older entries are only in the audit file.
+ */
 const MAX_ENTRIES = 1000;
 /** Time window in which consecutive identical entries are merged, in milliseconds. */
 export const MERGE_WINDOW_MS = 1000;

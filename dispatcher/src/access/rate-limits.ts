@@ -3,7 +3,10 @@
  * reconnect at once after a restart.
  */
 export const BURST_SECONDS = 10;
-/** Maximum number of addresses and names tracked. Additional clients share a single quota. */
+/**
+ * Maximum number of addresses and names tracked. Additional clients share a single quota.
+ * @limit Recently active addresses and names with their own rate limit | {count} | Further clients share one.
+ */
 const MAX_QUOTAS = 200_000;
 
 /** Token bucket that refills at `perSecond` and holds a ten-second burst. */

@@ -15,7 +15,7 @@ import type { Bar, Caller } from './caller.js';
 import { type Admin, isLive, isReload, isView } from './index.js';
 import type { Watcher } from './live-views.js';
 
-/** Maximum number of concurrent live views per session. */
+/** @limit Live views per session | {count} | Rejected */
 const MAX_WATCHED = 100;
 
 /** The highest sequence number at which a live view starts, which leaves room for all its updates. */

@@ -22,7 +22,10 @@ export type { Caller } from './caller.js';
 export type { Watcher } from './live-views.js';
 export { views } from './views/index.js';
 
-/** Minimum refresh interval of a live view, in milliseconds. */
+/**
+ * Minimum refresh interval of a live view, in milliseconds.
+ * @limit Interval of a live view | At least {ms} | Rejected
+ */
 const MIN_EVERY = 250;
 
 /** Schema of the `every` parameter, which makes the dispatcher resend an admin view at a fixed interval. */

@@ -1,7 +1,10 @@
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Core } from '../core/core.js';
 
-/** Maximum number of concurrent live views. Identical queries count as one view. */
+/**
+ * Maximum number of concurrent live views. Identical queries count as one view.
+ * @limit Distinct live views | {count} | Rejected
+ */
 const MAX_LIVE_VIEWS = 1000;
 
 /** Maximum age of a cached result that is still sent to a new watcher, in milliseconds. */

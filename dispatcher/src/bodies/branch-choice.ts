@@ -4,7 +4,10 @@ import { identityOf, isContainer, type JsonObject, type Rule } from '../params/r
 import { Validation } from '../params/validation.js';
 import type { Branch, Shape } from './shape.js';
 
-/** Maximum nesting depth of the declared part of a body, which keeps a recursive schema within the call stack. */
+/**
+ * Maximum nesting depth of the declared part of a body, which keeps a recursive schema within the call stack.
+ * @limit Nesting of the declared part of a contract's body | {count} levels | The body does not fit.
+ */
 export const MAX_DEPTH = 512;
 
 const MISMATCH = Number.POSITIVE_INFINITY;

@@ -13,12 +13,19 @@ import {
 import { MIB } from '../options/units.js';
 import type { Core } from './core.js';
 
-/** Maximum memory for the bases of all sessions, in bytes, and as a fraction of the memory limit. */
+/**
+ * @limit All values that are kept as the bases of deltas | {share MEMORY_SHARE} of `memory.limit`, at most {bytes} |
+ * The value is sent whole.
+ */
 const MAX_BYTES = 256 * MIB;
 const MEMORY_SHARE = 1 / 8;
 /** Heap size of a `Base` and its buffer, in bytes. */
 const VALUE_OVERHEAD = 256;
-/** Fractions of the elapsed time for all deltas, and for the changed parts of one stream's values. */
+/**
+ * Fractions of the elapsed time for all deltas, and for the changed parts of one stream's values.
+ * @limit Time for computing deltas | {share} in all, and {share STREAM_TIME_SHARE} for the changed parts of one stream
+ * | The value is sent whole.
+ */
 const TIME_SHARE = 0.25;
 const STREAM_TIME_SHARE = 0.1;
 /** Time over which unused shares accumulate, in ms. */

@@ -20,7 +20,8 @@ const SEE_LOG = "The dispatcher's log has the details.";
 
 /**
  * Everything that a dispatcher can reject, drop or fail to do, apart from the states that the problem list reads
- * directly. Each name is a value of the label `cause` in `trunkline_failures_total`, and has a row in the runbook.
+ * directly. Each name is a value of the label `cause` in `trunkline_failures_total`, and a row of the
+ * site's reference.
  */
 export const failureCauses = {
   queue_full: {

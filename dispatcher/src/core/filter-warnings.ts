@@ -6,7 +6,10 @@ import { withoutLiterals } from '../filters/source.js';
 import { hashOf } from './hash.js';
 
 const DAY = 24 * 60 * 60 * 1000;
-/** Maximum number of filters that cause a warning within a day, because clients choose their filters. */
+/**
+ * Maximum number of filters that cause a warning within a day, because clients choose their filters.
+ * @limit Filters that cause a warning | {count} in {ms DAY} | The log says so, and further filters cause none.
+ */
 const MAX_FILTERS = 50;
 const MAX_LOGGED_LENGTH = 500;
 const CLAIM_REMEDY =

@@ -4,7 +4,10 @@ import { isObject } from '../options/json.js';
 import { isContainer } from '../params/rule.js';
 import { hashOf } from './hash.js';
 
-/** Further values and longer lists count as absent, so they exclude no request. */
+/**
+ * Further values and longer lists count as absent, so they exclude no request.
+ * @limit Compared values in the params of a request or invalidation | {count} | The others exclude no request.
+ */
 const MAX_VALUES = 32;
 
 /**

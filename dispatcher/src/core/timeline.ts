@@ -2,7 +2,11 @@
 export const severities = ['critical', 'warning', 'info'] as const;
 export type Severity = (typeof severities)[number];
 
-/** Number of recent events, and of ended problems, that are kept of each severity, so that routine cannot push out an incident. */
+/**
+ * Number of recent events, and of ended problems, that are kept of each severity, so that routine cannot push out an
+ * incident.
+ * @limit Timeline events | {count} per severity | The oldest is dropped.
+ */
 const MAX_EVENTS = 200;
 /** Time within which a repeated event is counted instead of listed again, in milliseconds. */
 const MERGE_WINDOW = 60_000;

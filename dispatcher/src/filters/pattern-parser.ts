@@ -26,6 +26,7 @@ export class PatternError extends Error {
   }
 }
 
+/** @limit Pattern in a filter or schema | {count} characters | The filter or configuration is invalid. */
 export const MAX_PATTERN = 1000;
 const MAX_REPEAT = 1000;
 const MAX_GROUPS = 100;

@@ -3,10 +3,16 @@ import { Socket } from 'node:net';
 import { acceptSlices, takeDescriptor } from '@trunkline/proto/internal/node';
 import type { HttpLimits } from './responses.js';
 
-/** Number of connections that the HTTP port accepts after the process has reached its connection limit. */
+/**
+ * Number of connections that the HTTP port accepts after the process has reached its connection limit.
+ * @limit Connections beyond the process's limit | {count} | The oldest is closed. WebSocket, plain HTTP and live views
+ * get status 503.
+ */
 const SPARE_CONNECTIONS = 16;
 /**
  * Fraction of the process's connection limit for keep-alive connections, so that idle ones cannot lock out sessions.
+ * @limit Keep-alive connections, except streams | {count httpLimits.keepAliveConnections}, at most {share} of the
+ * process's limit | Further responses have `Connection: close`.
  */
 const KEEP_ALIVE_SHARE = 1 / 4;
 /** Estimated memory of the request and response objects of one pipelined request, in bytes. */

@@ -10,9 +10,15 @@ import type { HttpDefinition, TlsDefinition } from '../routing/configuration.js'
 import { HttpConnections } from './connections.js';
 import type { HttpLimits } from './responses.js';
 
-/** Keep-alive timeout in milliseconds, longer than the usual Prometheus scrape interval. */
+/**
+ * Keep-alive timeout in milliseconds, longer than the usual Prometheus scrape interval.
+ * @commonLimit Idle time of a keep-alive connection | {ms} | The connection is closed.
+ */
 const IDLE_MS = 65_000;
-/** Maximum size of the request headers, in bytes. A token of 16 KB takes 22 KB as an HTTP Basic password. */
+/**
+ * Maximum size of the request headers, in bytes. A token of 16 KB takes 22 KB as an HTTP Basic password.
+ * @commonLimit Request headers | {bytes} | Status 431
+ */
 const MAX_HEADERS = 32 * 1024;
 /** Length of the kernel's queue of new connections. All pages reconnect at once after a restart. */
 const BACKLOG = 4096;

@@ -32,6 +32,15 @@ export interface HttpLimits {
   readonly keepAliveMs: number;
 }
 
+/**
+ * @commonLimit Admin requests and live views in progress | {count httpLimits.connections} | Status 503, except for
+ * health checks and metrics
+ * @limit Open connections, except sessions, plain HTTP and idle keep-alive ones | {count httpLimits.sockets} | The one
+ * that has waited longest for its first request is closed.
+ * @limit Waiting pipelined requests | {bytes httpLimits.pipelinedBytes} in total | The connection is closed.
+ * @limit Unread responses | {bytes httpLimits.unsentBytes} in total, and {ms httpLimits.takeMs} without progress | New
+ * requests get status 503, and the slow connection is closed.
+ */
 export const httpLimits: HttpLimits = {
   connections: 256,
   keepAliveConnections: 3072,
@@ -44,7 +53,7 @@ export const httpLimits: HttpLimits = {
   keepAliveMs: 15_000,
 };
 
-/** Maximum size of a request body, in bytes. */
+/** @limit Admin request | {bytes} | Status 413 */
 export const MAX_BODY = 64 * 1024;
 
 /** Responses up to this many bytes, such as health checks and errors, are sent even at the limit on unsent bytes. */

@@ -33,7 +33,10 @@ const METRICS_PATHS: readonly string[] = ['/metrics', '/metrics/cluster'];
 
 /** Path prefix shared by the RabbitMQ management API and the dispatcher's own views. */
 const REMOTE_PATH = '/api/';
-/** Maximum body size of a management API request, in bytes. `MAX_LONG_BODIES` limits concurrent large bodies. */
+/**
+ * Maximum body size of a management API request, in bytes. `MAX_LONG_BODIES` limits concurrent large bodies.
+ * @limit Request to the management API | {share LONG_BODY_SHARE} of `memory.limit`, at most {bytes} | Status 413
+ */
 const MAX_LONG_BODY = 64 * 1024 * 1024;
 const MAX_LONG_BODIES = 2;
 /** Fraction of the memory limit for all large bodies, which are copied several times while they are parsed. */

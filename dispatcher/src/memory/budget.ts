@@ -23,11 +23,17 @@ const STREAMS_SHARE = 1 / 4;
 const MIN_ALLOWANCE = 1 / 8;
 /** The memory alarm clears when queued messages have dropped to this fraction of the size that raised it. */
 const CLEAR_AT = 0.9;
-/** Maximum fraction of the memory limit for published messages that are not stored yet. */
+/**
+ * @commonLimit Published messages that are not yet stored | {share} of `memory.limit` | Posts get status 429, and other
+ * publishers are disconnected.
+ */
 export const MAX_UNSTORED = 1 / 3;
 /** The part of `MAX_UNSTORED` that blocked messages may use. The rest stays free for messages that can be stored. */
 export const MAX_BLOCKED = 1 / 4;
-/** Maximum fraction of the memory limit for one published message, which is copied several times until it is stored. */
+/**
+ * Maximum fraction of the memory limit for one published message, which is copied several times until it is stored.
+ * @commonLimit Published message | {share} of `memory.limit` | `MESSAGE_TOO_LARGE`, or AMQP error 406
+ */
 const MAX_MESSAGE = 1 / 16;
 /** Fraction of the memory limit by which short in-memory queues may grow during an alarm. */
 const ALARM_RESERVE = 1 / 32;

@@ -1,6 +1,9 @@
 /** Maximum total size of the cached messages that no consumer has asked for yet, in bytes. */
 const MAX_TAIL_BYTES = 64 * 1024 * 1024;
-/** Maximum total size of the cached answers of live services, in bytes. */
+/**
+ * @commonLimit Cached answers of all services | {share CACHE_SHARE / 2} of `memory.limit`, at most {bytes} | The
+ * largest service loses its oldest answers.
+ */
 const MAX_ANSWER_BYTES = 1024 * 1024 * 1024;
 /** Maximum number of concurrent reads from the store. Their results use memory before the cache can count them. */
 const MAX_READS = 8;

@@ -6,7 +6,7 @@ import { linkReferences, partsOf, type SchemaNode } from './references.js';
 import { identityOf, keyOf, type Rule, shortened } from './rule.js';
 import { Validation } from './validation.js';
 
-/** Maximum nesting depth of a schema. */
+/** @limit Nesting of a schema | {count} levels | The configuration is invalid. */
 const MAX_DEPTH = 32;
 
 /** Receives a problem in a schema, with its position in the schema. */

@@ -1,7 +1,7 @@
 import type { SchemaPath } from './keywords.js';
 import type { JsonObject, Rule } from './rule.js';
 
-/** Maximum length of a chain of `$ref`, `allOf`, `anyOf`, `oneOf` and `not` that applies to one value. */
+/** @limit References or combinations in a row in a schema | {count} | The configuration is invalid. */
 const MAX_CHAIN = 32;
 
 /** One schema in a schema document. */

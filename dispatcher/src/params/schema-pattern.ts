@@ -11,7 +11,7 @@ import {
   sideOf,
 } from '../filters/pattern-program.js';
 
-/** Maximum number of instructions in a compiled pattern, after counted repetitions are expanded. */
+/** @limit Instructions of a compiled pattern in a schema | {count} | The configuration is invalid. */
 const MAX_PROGRAM = 10_000;
 const LAST_CODE_POINT = 0x10ffff;
 

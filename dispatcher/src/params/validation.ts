@@ -24,7 +24,11 @@ import {
 } from './rule.js';
 import type { Budget } from './schema-pattern.js';
 
-/** Maximum work for one request, unless its size allows more. A step is one character or one state of a pattern. */
+/**
+ * Maximum work for one request, unless its size allows more. A step is one character or one state of a pattern.
+ * @commonLimit Checking params against a schema | {count MAX_NESTING} nested subschemas, and {count} steps or
+ * {count STEPS_PER_BYTE} per byte | `PARAMS_INVALID`
+ */
 const MIN_STEPS = 4_000_000;
 const STEPS_PER_BYTE = 64;
 /** The cost of applying one rule to one value, which takes about as long as this many steps of a pattern. */

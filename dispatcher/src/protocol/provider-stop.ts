@@ -10,7 +10,10 @@ import { streamOf } from '../streams/status/upstream-events.js';
 const POLL_MS = 20;
 /** Maximum number of service codes in a report. */
 const MAX_REPORTED_CODES = 100;
-/** Maximum wait for a run that neither a deadline nor a caller's timeout would end, in ms. */
+/**
+ * @limit Wait of a stopping provider for a run that has neither a deadline nor a caller | {ms} | The run moves to
+ * another provider, with a warning.
+ */
 const UNLIMITED_RUN_WAIT = 20_000;
 
 const UNLIMITED_RUN = `a stopping provider waits only ${UNLIMITED_RUN_WAIT / 1000} s for a run without a caller: give the service a "deadline"`;

@@ -5,6 +5,7 @@ import { payload } from '@trunkline/proto/internal';
 const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(-[!-~]*)?$/;
 const PRINTABLE = /^[\t -~]+$/;
 const MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[^\t=]{1,256}$/;
+/** @limit Members of a `tracestate` | {count} | The field is dropped. */
 const MAX_MEMBERS = 32;
 
 const isField = (value: unknown): value is string =>

@@ -5,7 +5,11 @@ import type { Peer } from '../peers/peer.js';
 import { sizeOf, sliceLength } from './push-target.js';
 import { noOwner, OFFER_INTERVAL, type PushedEvent, type Pushes, type PushOutcome, type Receipt } from './pushes.js';
 
-/** Fraction of the memory limit for the waiting pushes of all sessions. */
+/**
+ * Fraction of the memory limit for the waiting pushes of all sessions.
+ * @limit Pushes that wait for the owners of their streams or for a reload | {share} of `memory.limit` | Rejected, and
+ * listed as a problem
+ */
 const SHARE = 1 / 8;
 /** Heap size of a waiting push without its event, in bytes. */
 const PUSH_BYTES = 512;

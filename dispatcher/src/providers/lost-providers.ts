@@ -1,6 +1,7 @@
 import type { Clock } from '@trunkline/proto/internal';
 import type { Provider } from './provider.js';
 
+/** @limit Listed lost providers | {count}, for {ms LISTED} | The oldest are left out. */
 const MAX_LOST = 100;
 /** Time for which a lost provider stays listed, in milliseconds. */
 const LISTED = 3_600_000;

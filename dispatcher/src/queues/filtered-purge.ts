@@ -19,7 +19,10 @@ import { ReadWindow } from './storage/read-window.js';
 const SLICE_MESSAGES = 1024;
 const SLICE_BYTES = MIB;
 const SLICE_MS = 10;
-/** Time for which the purge of a queue waits for messages that are being moved to another queue, in ms. */
+/**
+ * Time for which the purge of a queue waits for messages that are being moved to another queue, in ms.
+ * @limit Wait of a filtered purge for messages that are being moved to another queue | {ms} | They count as skipped.
+ */
 const MAX_MOVE_WAIT = 30_000;
 
 export interface PurgeReport {

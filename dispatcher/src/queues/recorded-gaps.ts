@@ -4,7 +4,10 @@
 import type { Queue } from './queue.js';
 import { RecordReader, RecordWriter } from './storage/record-bytes.js';
 
-/** Maximum number of gaps among a queue's messages. Beyond it, the newest gap moves on to the next loss. */
+/**
+ * Maximum number of gaps among a queue's messages. Beyond it, the newest gap moves on to the next loss.
+ * @limit Gaps of recordings among a queue's messages | {count} | The newest gap moves to the place of the next loss.
+ */
 export const MAX_GAPS = 4096;
 
 export const gapsRecord = (queue: number): string => `gaps/${queue}`;

@@ -1,4 +1,4 @@
-/** Maximum length of a logged line of standard error, in characters. */
+/** @limit Logged line of a command's standard error | {count} characters | Truncated */
 const MAX_LINE = 4096;
 
 /** Passes on the lines of a process's standard error that are not blank, without secrets. Never rejects. */

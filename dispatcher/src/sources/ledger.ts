@@ -1,7 +1,7 @@
 import type { payload } from '@trunkline/proto/internal';
 import { type Claim, UNUSED } from './election.js';
 
-/** Longest pause, in ms. It covers daily quotas, and bounds the effect of a nonsensical header. */
+/** It covers daily quotas. @limit Pause that a server asks for | {ms} | The source tries again. */
 export const MAX_PAUSE = 86_400_000;
 /** Number of ended tenures that are remembered per code. The last one may belong to the runner that asks. */
 const MAX_ENDED = 2;

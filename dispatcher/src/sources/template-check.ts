@@ -10,7 +10,7 @@ export interface Problems {
   warn?(at: Path, message: string): void;
 }
 
-/** Maximum offset of a time, in ms: 100 years. */
+/** @limit Offset of `$now` in a template | {ms} | The configuration is invalid. */
 const MAX_OFFSET = 36_525 * 86_400_000;
 /** Matches text that was probably meant as a time, and that is no field. */
 const LIKE_TIME = /\{\$now[+:-][^{}]*\}/;

@@ -9,7 +9,11 @@ import { awaitNextValue } from './status/state-wait.js';
 import { BOUNDARY, SHUTDOWN_REASON, updateStatus } from './status/stream-status.js';
 import type { Stream } from './stream.js';
 
-/** Fractions of the memory limit for the pushed streams without subscribers: normally, and when memory is short. */
+/**
+ * Fractions of the memory limit for the pushed streams without subscribers: normally, and when memory is short.
+ * @limit Pushed streams without subscribers | {share} of `memory.limit`, or {share SHORTAGE_SHARE} while new streams
+ * are refused | Their rings are shortened, and then the least recently used are closed.
+ */
 const SHARE = 1 / 4;
 const SHORTAGE_SHARE = 1 / 16;
 /**

@@ -18,6 +18,7 @@ export const DeltaStep = {
 /**
  * Maximum size of the bases that the receiver of one session keeps, in bytes. Each counts with `BASE_OVERHEAD` more.
  * @internal
+ * @limit Values that a session keeps as the bases of deltas | {bytes} | The value is sent whole.
  */
 export const MAX_SESSION_BASES = 32 * 1024 * 1024;
 /** @internal */

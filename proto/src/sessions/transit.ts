@@ -1,6 +1,7 @@
 /**
  * Responses are late once they have waited for this many ms, and until they wait less than `CAUGHT_UP`.
  * @internal
+ * @limit Age of the next response of a value or table | {ms} | The reader skips to the newest response per key.
  */
 export const BEHIND = 5000;
 /** @internal */

@@ -6,7 +6,10 @@ import type { SessionContext } from './session-types.js';
 
 export { PRODUCT_VERSION };
 
-/** Maximum length of a peer's version, in characters. Longer versions are truncated. */
+/**
+ * Maximum length of a peer's version, in characters. Longer versions are truncated.
+ * @limit Product version that a peer reports | {count} characters | Truncated
+ */
 const MAX_VERSION = 64;
 
 export const ownVersion = ({ version = PRODUCT_VERSION }: Pick<SessionContext, 'version'>): string => version;

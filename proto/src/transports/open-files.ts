@@ -1,6 +1,9 @@
 import { readFile } from 'node:fs/promises';
 
-/** Number of file descriptors reserved for files, outgoing sockets, health checks and the runtime. */
+/**
+ * Number of file descriptors reserved for files, outgoing sockets, health checks and the runtime.
+ * @commonLimit Connections, on Linux | The open file limit minus {count} | New ones are closed, counted and logged.
+ */
 const RESERVE = 64;
 
 /**

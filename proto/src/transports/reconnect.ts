@@ -6,6 +6,8 @@ export const NO_CONNECTION = 'no connection';
 /**
  * Limit for the growth of a handshake timeout, in milliseconds. A client loses that time on a connection that will never
  * be answered, so with the reconnect pause it must fit into the 10 seconds that guarantees.md allows for a return.
+ * @commonLimit Wait of a Node.js client for the transport's handshake | Doubles with each timeout, up to {ms} | The
+ * client reconnects.
  */
 const MAX_HANDSHAKE_MS = 8000;
 

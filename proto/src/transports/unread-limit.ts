@@ -8,6 +8,7 @@ export const MAX_UNREAD = 1024 * 1024;
 /**
  * Size limit of the send buffer of an incoming connection, in bytes. A peer is disconnected if its buffer stays above
  * the limit for too long. Flow control alone is not enough, because a peer can grant credit without reading.
+ * @limit Data that a peer without CURVE has not read | {bytes} | The connection is closed if that lasts.
  */
 const MAX_UNSENT = 256 * 1024 * 1024;
 

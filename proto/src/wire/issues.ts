@@ -4,6 +4,7 @@ import type { ValidationIssue } from '../errors.js';
 /**
  * Maximum length of the field, in UTF-16 code units. With the longest error message, it fits the smallest `maxMessage`.
  * @internal
+ * @limit Field issues in a command's refusal | {count} characters of JSON | Further issues are left out.
  */
 export const MAX_ISSUES = 2048;
 

@@ -137,6 +137,8 @@ export interface SourceFigures extends Omit<generated.SourceFigures, 'resultAgeM
 /**
  * Maximum number of sources in a provider's report. Further sources are ignored.
  * @internal
+ * @limit Sources that one runner reports | {count} | Further command sources are not shown, and are active in every
+ * runner.
  */
 export const MAX_REPORTED_SOURCES = 512;
 /** @internal */
@@ -213,6 +215,7 @@ const MAX_SOURCE_RECORDS = 4;
 /**
  * Maximum number of services of one source that save their results.
  * @internal
+ * @limit Services of a source with saved results | {count} | Further services save none.
  */
 export const MAX_RESULT_RECORDS = 1024;
 

@@ -21,7 +21,11 @@ const PATIENCE = 1000;
 const RETRY_AFTER = 500;
 /** Time after which an attempt is repeated at the same dispatcher, which waits up to 8 seconds for other nodes. */
 const REPEAT_AFTER = 10_000;
-/** Beyond this number of unconfirmed invalidations, further ones cover their whole service, and so are merged. */
+/**
+ * Beyond this number of unconfirmed invalidations, further ones cover their whole service, and so are merged.
+ * @limit Unconfirmed invalidations of a provider | {count}, with params of {bytes MAX_PARAMS} each | Further ones cover
+ * their whole service.
+ */
 const MAX_PENDING = 10_000;
 /** Params beyond this size, in bytes, also cover the whole service. */
 const MAX_PARAMS = 16 * 1024;

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from ._upstream import Upstream
 
 # Seconds for which `close` waits for a handler whose cleanup has not started.
+# @limit Wait for handlers in `close` | {seconds} | `close` returns.
 CLOSE_TIMEOUT = 4
 # A shorter wait, in seconds, is part of a normal start and does not make the stream stale.
 STALE_AFTER = 0.25

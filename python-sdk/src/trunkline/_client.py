@@ -36,6 +36,8 @@ V = TypeVar("V")
 
 DEFAULT_REQUEST_TIMEOUT = 30
 # Seconds for which `close` waits for listeners and for the cleanup of handlers.
+# @limit Wait in `close` for a cancelled task, a cancellation callback or a closing generator | {seconds} | `close`
+# returns.
 CLEANUP_TIMEOUT = 5
 
 

@@ -7,6 +7,8 @@ from ._session import Session
 from ._wire import Route, Type
 
 # The backlogs of throttled requests count as consumed up to this many receive windows (M-124).
+# @limit Unread messages of subscriptions and consumers | A quarter of the receive window, and {count} receive windows
+# for paused ones | The largest backlogs are paused, and then the others get a smaller window.
 MAX_LENT_WINDOWS = 16
 
 

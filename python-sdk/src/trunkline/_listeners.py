@@ -12,6 +12,7 @@ from ._errors import is_async, log
 from ._failures import is_own_failure
 from ._threads import Worker, call_anywhere
 
+# @limit Events that wait for a listener | {count} per client | The oldest is dropped and logged.
 MAX_PENDING_EVENTS = 1024
 
 _in_listener = contextvars.ContextVar("trunkline.listener", default=False)

@@ -25,8 +25,11 @@ from ._wire import Frame, Route, Type
 # Number of ended lines that are remembered (M-69).
 MAX_ENDED_LINES = 1024
 # Most plain functions and generators that run at once, each in its own thread.
+# @commonLimit Python handlers in threads | {count} per client | Rejected, as retryable
 MAX_THREADS = 1024
 # Default of the option `cleanup_timeout`.
+# @limit Wait for a request's previous handler | {seconds} by default | A warning is logged, and the new handler
+# starts.
 CLEANUP_TIMEOUT = 4
 # The `sequence` of a REQUEST or PROBE for a table (PROTOCOL.md §31.2), and of a CANCEL for a run that may hang (§32.1).
 TABLE = DETACHED = 1

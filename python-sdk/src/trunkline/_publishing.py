@@ -15,6 +15,8 @@ from ._session import Session, size_of
 from ._wire import Route, Type, encode_message
 
 # A publish waits while this many messages or bytes are unconfirmed.
+# @limit Unconfirmed publishes or pushes | {count} or {bytes MAX_UNCONFIRMED_BYTES} | Further publishes wait, and
+# pushes are rejected.
 MAX_UNCONFIRMED = 65_536
 MAX_UNCONFIRMED_BYTES = 64 * 1024 * 1024
 MAX_ID = 255

@@ -26,6 +26,8 @@ _LINE_TYPES = frozenset(
 # Longest time for which a loop that never waits keeps the event loop from heartbeats and input, in seconds.
 LONGEST_TURN = 0.01
 # Seconds for which a request outlasts its loop if the application can still read it, and would lose messages otherwise.
+# @limit Pause between two loops over a subscription outside `async with` | {seconds} | It ends, and the next read
+# resumes it.
 LOOP_GRACE = 1
 
 

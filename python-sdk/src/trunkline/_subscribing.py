@@ -38,6 +38,7 @@ from ._trace import trace_fields, with_trace
 from ._wire import HEADER_BYTES, Frame, Route, Run, SkipMode, Type
 
 # Events use no credit, so a longer series without a message between is merged into one gap and the latest status.
+# @limit Consecutive unread events | {count} per subscription | They are merged into the latest status and one gap.
 MAX_UNREAD_EVENTS = 1024
 # Maximum length of an execution key, in UTF-16 code units.
 MAX_EXECUTION = 256

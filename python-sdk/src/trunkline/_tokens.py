@@ -19,6 +19,7 @@ TokenFunction: TypeAlias = Callable[[], str | Awaitable[str]]
 TokenSource: TypeAlias = Secret[str | TokenFunction]
 
 # Times in seconds.
+# @limit Call of the token function | {seconds} | It is called again.
 TOKEN_TIMEOUT = 30
 MIN_RENEWAL_DELAY = 0.2
 

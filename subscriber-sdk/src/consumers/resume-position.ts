@@ -1,7 +1,11 @@
 import type { GapEvent } from '../subscriptions/subscription.js';
 import type { QueueMessage } from './queue-message.js';
 
-/** Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly. */
+/**
+ * Maximum number of unfinished messages among which a consumer without a group tracks scheduled ones singly.
+ * @limit Scheduled messages that a consumer without a group has passed | {count} | Further ones can be delivered again
+ * after a reconnect.
+ */
 const MAX_TRACKED = 100_000;
 
 /**

@@ -69,7 +69,6 @@ test('the rules table lists every rule and refers only to existing files and tes
 test('every configuration key in the tables of limits exists', () => {
   const tables = [
     read('docs/limits.md'),
-    read('docs/fixed-limits.md'),
     section(read('docs/cluster-reference.md'), '## Limits'),
     section(read('docs/relay.md'), '## Limits'),
     section(read('docs/internals/dispatcher.md'), '### Tuning constants'),

@@ -29,6 +29,7 @@ export declare class Client {
 /** @internal */
 export declare function hiddenFunction(): void;
 `,
+  'scripts/reference/pages.mjs': `export const referencePages = async () => ({ 'limits.md': '# All limits\\n' });`,
   '.gitignore': 'secret.txt\n/site/\n',
   'deploy/nginx.conf': 'proxy_buffering off;\n',
   'deploy/secret.txt': 'hiddenPassword',
@@ -88,6 +89,8 @@ test('the site follows the index of the manual', requires('git', 'site-generator
       '## Reference',
       '- [Changes](repository/CHANGELOG.md)',
       '- [Storage](internals/store.md)',
+      '## Generated reference',
+      '- [All limits](reference/limits.md)',
       '## API reference',
       '- [sample/client](api/sample/client/index.md)',
     ]);

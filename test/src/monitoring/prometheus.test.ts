@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
-import { failureCauses } from '../../../dispatcher/dist/core/failure-causes.js';
 import { adminFetch } from '../support/admin-token.js';
 import { logOf, startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
@@ -76,12 +75,12 @@ test(
   },
 );
 
-test('the troubleshooting page has an entry for every alert and every cause of failure', () => {
+test('the troubleshooting page has an entry for every alert', () => {
   const runbook = readFileSync(join(repository, 'docs', 'troubleshooting.md'), 'utf8');
   const alerts = [...readFileSync(join(monitoring, 'alerts.yml'), 'utf8').matchAll(/alert: (\w+)/g)].map(
     ([, name]) => name,
   );
-  const missing = [...alerts, ...Object.keys(failureCauses)].filter((name) => !runbook.includes(`| \`${name}\` |`));
+  const missing = alerts.filter((name) => !runbook.includes(`| \`${name}\` |`));
   assert.deepEqual(missing, []);
 });
 

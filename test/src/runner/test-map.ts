@@ -117,6 +117,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'examples/tracing': ['docs/guide-programs'],
   'examples/web': ['browser/pages', 'browser/event-source', 'docs/event-source-pages'],
   scripts: [BASIC, 'api', 'package'],
+  'scripts/reference': ['docs/reference'],
   site: ['docs/site'],
 
   'test/*': ['runner'],

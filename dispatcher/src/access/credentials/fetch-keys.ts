@@ -9,7 +9,7 @@ import { quoted } from '../authentication-error.js';
 import { isRemoteWithoutTls, withoutQuery } from './key-urls.js';
 import { type PublicKey, usableKeys } from './public-keys.js';
 
-/** Maximum size of a discovery document or JWKS, in bytes. */
+/** @limit Fetched signing keys | {bytes} and {count MAX_KEYS} keys | The cached keys stay in use. */
 const MAX_DOCUMENT = 1024 * 1024;
 /** Maximum number of signing keys. A token without a key ID is checked against all of them. */
 const MAX_KEYS = 100;

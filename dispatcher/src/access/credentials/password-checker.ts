@@ -5,6 +5,10 @@ import { type PasswordHash, parsePasswordHash } from './password-hash.js';
 
 /** Maximum number of slow checks that may wait, for one client address and in total. */
 const MAX_WAITING_PER_ADDRESS = 32;
+/**
+ * @limit Waiting password checks | {count MAX_WAITING_PER_ADDRESS} per address, {count} in total | A user's first login
+ * fails with AMQP error 320 or status 429.
+ */
 const MAX_WAITING = 256;
 /**
  * Pause after a wrong password, as a multiple of the time that its check took. Password guessing can therefore use at

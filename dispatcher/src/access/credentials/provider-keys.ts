@@ -1,7 +1,10 @@
 import type { KeyProviderDefinition, KeyWatcher } from '../access.js';
 import { isSameKey, type PublicKey } from './public-keys.js';
 
-/** Timeout for discovery and the download together, in milliseconds. It is below the handshake timeouts of clients. */
+/**
+ * Timeout for discovery and the download together, in milliseconds. It is below the handshake timeouts of clients.
+ * @limit Time to fetch signing keys | {ms} | The cached keys stay in use.
+ */
 const FETCH_TIMEOUT = 5000;
 
 /**

@@ -4,7 +4,7 @@ import type { AdminContext } from '../context.js';
 import type { Fields } from '../input.js';
 import type { Action } from '../operation.js';
 
-/** Maximum size of one part of a backup, in bytes. */
+/** @limit One read of a backup | {bytes} | The rest follows in the next read. */
 const MAX_PART = 256 * 1024;
 
 const backup = {

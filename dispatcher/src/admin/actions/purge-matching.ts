@@ -10,7 +10,10 @@ import { roleFilterOf } from './restrictions.js';
 
 /** Duration of one request of a purge in steps, in ms. Short requests stay within the client's timeout. */
 const STEP_MS = 500;
-/** Maximum number of remembered purges. Above the limit, the least recently continued one is forgotten. */
+/**
+ * Maximum number of remembered purges. Above the limit, the least recently continued one is forgotten.
+ * @limit Remembered filtered purges | {count} | The least recently continued one fails with `DISCONNECTED`.
+ */
 const MAX_SCANS = 64;
 
 export const purgeMatchingInputs: Inputs = {

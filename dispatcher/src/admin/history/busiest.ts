@@ -1,7 +1,7 @@
 import type { Metrics, Sample } from './metrics.js';
 import { Series } from './series.js';
 
-/** Maximum number of services, and of queues, that have a history. */
+/** @limit Services, and queues, with a history | {count} each | The least busy loses its history. */
 export const MAX_RECORDED = 100;
 /** Factor by which an object's activity decays per sample. Activity halves in about ten minutes. */
 const DECAY = 0.994;

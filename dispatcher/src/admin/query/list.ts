@@ -8,7 +8,10 @@ import type { ResultSet, ResultSetCache } from './result-set.js';
 import { type RowReader, SharedScan } from './shared-scan.js';
 import { RowTexts } from './text-search.js';
 
-/** Maximum length of a page in JSON characters. A page with long rows may contain fewer rows than its `limit`. */
+/**
+ * Maximum length of a page in JSON characters. A page with long rows may contain fewer rows than its `limit`.
+ * @limit Page of a list | {bytes} | The rest is on the next page.
+ */
 const MAX_PAGE_LENGTH = 4 * 1024 * 1024;
 
 /** Definition of an admin list, such as the list of streams or sessions. */

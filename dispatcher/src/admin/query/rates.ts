@@ -4,7 +4,10 @@ import type { Core } from '../../core/core.js';
 import { sleep } from '../../core/waiting.js';
 import type { List } from './list.js';
 
-/** Maximum number of rows per live list for which rates are tracked. */
+/**
+ * Maximum number of rows per live list for which rates are tracked.
+ * @limit Rows of a list with rates | {count} | Rejected
+ */
 const MAX_RATED_ROWS = 1_000_000;
 /** Counters are stored in fixed blocks of 2^10 rows, because a single array would have to be copied as it grows. */
 const BLOCK_BITS = 10;

@@ -4,7 +4,10 @@ import { rowsAt, TopRows } from './top-rows.js';
 
 /** Time for which a result set stays cached after its last page request, in milliseconds. */
 const CACHE_TTL_MS = 60_000;
-/** Maximum total rows in cached result sets. Beyond this limit, the least recently used set is evicted. */
+/**
+ * Maximum total rows in cached result sets. Beyond this limit, the least recently used set is evicted.
+ * @limit Rows cached for paging | {count}, for {ms CACHE_TTL_MS} after the last page | `PARAMS_INVALID`; start again.
+ */
 const MAX_CACHED_ROWS = 1_000_000;
 /** Queries for at most this many sorted rows keep only the top rows in a heap, instead of storing every match. */
 const MAX_ORDERED = 1000;

@@ -14,7 +14,10 @@ import { addQueueProblems } from './queue-problems.js';
 import { findServiceProblems, type ServiceFinding } from './service-problems.js';
 import { findStreamProblems, type StreamFindings } from './stream-problems.js';
 
-/** Maximum number of problems in an overview. The most severe problems are listed. */
+/**
+ * Maximum number of problems in an overview. The most severe problems are listed.
+ * @limit Listed problems | {count} | The least severe are left out.
+ */
 export const MAX_PROBLEMS = 100;
 /** Time for which message loss is still reported after the subscriber has caught up, in milliseconds. */
 const LOSS_SHOWN = 60_000;

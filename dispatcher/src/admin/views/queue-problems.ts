@@ -21,7 +21,7 @@ const HELD_ON_PURPOSE =
 const ORDER_BY_KEY =
   ' If the failures of one tenant delay the retries of others, publish with the tenant as key, and set "order": "key" in the configuration.';
 
-/** Maximum number of backlogs whose age one scan reads from the store. */
+/** @limit Consumer groups whose age the problem list checks | {count} | Further groups are not listed as behind. */
 const MAX_AGES = 1000;
 
 type GroupProblem = Pick<Trouble, 'kind' | 'text' | 'messages' | 'advice' | 'command' | 'severity'>;

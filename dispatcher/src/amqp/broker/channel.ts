@@ -26,9 +26,12 @@ import { consumerPriority, QueueArguments } from './queues/queue-arguments.js';
 import { type PrefetchLimiter, QueueConsumer, UNLIMITED } from './queues/queue-consumer.js';
 import { QueueGetter } from './queues/queue-getter.js';
 
-/** Maximum number of consumers per channel. */
+/** @limit Consumers per channel | {count} | Error 530 */
 const MAX_CONSUMERS = 10_000;
-/** Fraction of the memory limit for one transaction, which is copied when it commits. */
+/**
+ * Fraction of the memory limit for one transaction, which is copied when it commits.
+ * @limit Transaction, as a share of `memory.limit` | {share} | Channel error 406
+ */
 const MAX_TRANSACTION = 1 / 8;
 
 /** Broker-side state of an AMQP channel: its publisher, consumers and prefetch limits. */

@@ -13,6 +13,10 @@ export interface BrokerLimits {
   readonly policies: number;
 }
 
+/**
+ * @commonLimit Virtual hosts | {count brokerLimits.vhosts}, each with {count brokerLimits.exchanges} exchanges,
+ * {count brokerLimits.queues} queues and {count brokerLimits.bindings} bindings | Error 406
+ */
 export const brokerLimits: BrokerLimits = {
   vhosts: 1000,
   exchanges: 100_000,

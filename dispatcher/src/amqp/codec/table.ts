@@ -38,7 +38,7 @@ export type FieldTable = ReadonlyMap<string, FieldValue>;
 
 export const EMPTY_TABLE: FieldTable = new Map();
 
-/** Maximum nesting depth of the tables and arrays that are decoded. */
+/** @limit Nested tables | {count} levels | Connection error 502, or status 400 */
 export const MAX_DEPTH = 64;
 
 /** What to do with values that are nested more than `MAX_DEPTH` levels deep. */

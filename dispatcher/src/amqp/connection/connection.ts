@@ -47,7 +47,10 @@ const transitions: Readonly<Record<ConnectionPhase, readonly ConnectionPhase[]>>
   closed: [],
 };
 
-/** Timeout for a new client to complete the AMQP handshake, in milliseconds. */
+/**
+ * Timeout for a new client to complete the AMQP handshake, in milliseconds.
+ * @limit Handshake | {ms} | The connection is closed.
+ */
 export const HANDSHAKE_MS = 10_000;
 /**
  * Delay before closing the socket after a failed login, in milliseconds, to slow down password guessing. Applies to
@@ -60,7 +63,10 @@ const CLOSE_MS = 10_000;
 const PROBE_MS = 1000;
 /** The bytes that Node.js reads from a socket after it has been paused. */
 const READ_AHEAD = 64 * 1024;
-/** Backpressure threshold, in bytes. Deliveries pause while this much data is waiting to be written to the socket. */
+/**
+ * Backpressure threshold, in bytes. Deliveries pause while this much data is waiting to be written to the socket.
+ * @limit Output that a client has not read | {bytes} | Deliveries pause. For replies and returns, reading stops.
+ */
 const MAX_UNSENT = 1024 * 1024;
 /**
  * Maximum total size of the frames that channels queue while waiting for the broker, in bytes. At this limit, the

@@ -13,7 +13,10 @@ export const FRAME_HEAD = 7;
 export const FRAME_END = 206;
 /** Framing overhead per frame, in bytes. */
 export const FRAME_EXTRA = 8;
-/** Size up to which a method on channel 0 may exceed the negotiated frame size, in bytes. */
+/**
+ * Size up to which a method on channel 0 may exceed the negotiated frame size, in bytes.
+ * @limit Frame of a connection method before the login | {bytes} | Connection error 501
+ */
 const MAX_LOGIN_FRAME = 32 * 1024;
 
 /** Receiver of decoded frames. An exception thrown by the receiver closes the connection. */

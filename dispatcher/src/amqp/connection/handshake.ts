@@ -12,10 +12,14 @@ const OLD_HEADERS = [
   [1, 1, 9, 1],
 ];
 
-/** Values proposed in `connection.tune`. A client may negotiate lower values. */
+/**
+ * Values proposed in `connection.tune`. A client may negotiate lower values.
+ * @commonLimit Frame, and channels per connection | {bytes TUNE.frameMax} and {count TUNE.channelMax} | Errors 501 and
+ * 530
+ */
 export const TUNE = { channelMax: 2047, frameMax: 131_072, heartbeat: 60 } as const;
 
-/** Maximum frame size before tuning, and the minimum that a client may negotiate, in bytes. */
+/** @limit Any other frame before the login | {bytes} | Connection error 501 */
 export const MIN_FRAME = 4096;
 
 /** Capabilities advertised to clients in `connection.start`. */

@@ -2,7 +2,7 @@ import type { BrokerChannel, PublishedContent, PublishTarget } from '../broker/p
 import { AmqpError } from '../codec/reply.js';
 import type { SettledRun, SettledSink } from './unacknowledged.js';
 
-/** Maximum size of the uncommitted messages per channel, in bytes. */
+/** @limit Transaction | {bytes}, counting {bytes MESSAGE_OVERHEAD} more per message | Channel error 406 */
 const MAX_WAITING = 256 * 1024 * 1024;
 /** Heap size of an uncommitted message, in bytes. */
 const MESSAGE_OVERHEAD = 400;

@@ -3,7 +3,11 @@ import type { LaneMember } from '../handlers.js';
 import type { HostLane } from './host.js';
 import type { LazyMessage } from './lane-message.js';
 
-/** Maximum memory for the held messages of one lane, in bytes. Above it, the oldest are sent early. */
+/**
+ * Maximum memory for the held messages of one lane, in bytes. Above it, the oldest are sent early.
+ * @limit Messages that a return handler holds | {bytes} per lane, counting {bytes OVERHEAD} more for each | The oldest
+ * are sent early.
+ */
 const MAX_BYTES = 32 * 1024 * 1024;
 /** Estimated memory of a held message apart from its bytes. */
 const OVERHEAD = 768;

@@ -6,7 +6,10 @@ import { ClientAdmission, unknownService } from '../../protocol/admission.js';
 import { Parked } from '../../streams/authorization/parked.js';
 import { checkKind } from '../../streams/commands/commands.js';
 
-/** How long HEAD waits for an authorizer, in ms. */
+/**
+ * How long HEAD waits for an authorizer, in ms.
+ * @limit Wait of a `HEAD` request for an authorizer | {ms} | `NOT_PROVIDED`
+ */
 const MAX_WAIT = 5000;
 
 export interface HeadRequest {

@@ -18,7 +18,11 @@ import type { Peer } from '../../peers/peer.js';
 import type { FlushQueue } from './flush-queue.js';
 import { allocate } from './pooled-bytes.js';
 
-/** Receive window of a session, in bytes. It bounds the responses that wait for a slow HTTP client outside the outbox. */
+/**
+ * Receive window of a session, in bytes. It bounds the responses that wait for a slow HTTP client outside the outbox.
+ * @limit Unread events of a plain HTTP client | {bytes}, and {ms httpLimits.takeMs} without progress | Responses wait
+ * in the outbox, and then the connection is closed.
+ */
 const WINDOW = 256 * 1024;
 /** Number of consumed bytes after which the session grants more credit (PROTOCOL.md M-38). */
 const CREDIT_STEP = 32 * 1024;

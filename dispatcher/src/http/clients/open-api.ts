@@ -7,7 +7,10 @@ import { ANY, type Schemas, schemasOf } from './open-api-schemas.js';
 import { optionSchemas, optionsOf, type Verb } from './options.js';
 import { namesOf } from './targets.js';
 
-/** Maximum number of services, and of queues, that get paths of their own. The generic paths describe the others. */
+/**
+ * Maximum number of services, and of queues, that get paths of their own. The generic paths describe the others.
+ * @limit Services, and queues, in `/openapi.json` | {count} each | Generic paths describe the rest.
+ */
 const MAX_NAMED = 1000;
 
 const failure = { $ref: '#/components/responses/clientError' };

@@ -21,7 +21,7 @@ import type { LocalSession, SessionListener } from './local-session.js';
 import { invalidOption, type Options } from './options.js';
 import { pooledMessage } from './pooled-bytes.js';
 
-/** Maximum number of lines in one request. */
+/** @commonLimit Lines of a post | {count} | Status 413 */
 const MAX_LINES = 10_000;
 /** Size at which a batch of messages is closed, and after which parsing yields to the event loop, in bytes. */
 const BATCH_BYTES = 64 * 1024;

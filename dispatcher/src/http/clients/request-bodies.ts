@@ -5,7 +5,11 @@ import type { Destination } from '../../memory/budget.js';
 import { bodyOf, type HttpLimits, MAX_BODY } from '../responses.js';
 import { CALL_OVER } from './errors.js';
 
-/** Fraction of the memory limit for all bodies, which are copied twice before they are stored. */
+/**
+ * Fraction of the memory limit for all bodies, which are copied twice before they are stored.
+ * @limit All plain HTTP bodies in progress | {share} of `memory.limit`, at most {bytes httpLimits.bodyBytes}, half of
+ * it for blocked queues | Status 429
+ */
 const BODY_SHARE = 1 / 8;
 /** Maximum size of a short body, in bytes. */
 export const SHORT_BODY = 4096;

@@ -21,6 +21,7 @@ import type { OutboxPort } from './outbox-port.js';
 
 /** The sizes of the bodies for which deltas are used, in bytes. */
 const MIN_BODY = 256;
+/** @commonLimit Body that is sent as a delta | {bytes MIN_BODY} to {bytes} | The value is sent whole. */
 const MAX_BODY = 4 * MIB;
 
 /** A stream whose responses are sent as deltas. A table has one base per key, and any other stream has one in all. */

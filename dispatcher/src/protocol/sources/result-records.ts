@@ -1,7 +1,11 @@
 import { isResultsId, NO_RESULTS, nextVersion, resultsIdOf, type SavedRecord } from '../../sources/records.js';
 import { SavedRecords } from './saved-records.js';
 
-/** Maximum size of all saved results, in bytes. Those of a cluster must leave most of the lease bucket free. */
+/**
+ * Maximum size of all saved results, in bytes. Those of a cluster must leave most of the lease bucket free.
+ * @limit All saved results, compressed and in Base64 | {bytes MAX_TOTAL.single}, or {bytes MAX_TOTAL.cluster} in a
+ * cluster | Those of removed services are dropped, and then those of the service that grows.
+ */
 const MAX_TOTAL = { single: 8 * 1024 * 1024, cluster: 1024 * 1024 };
 
 /** Keeps the poll results of each service, with a file and limits apart from tokens and budgets (PROTOCOL.md §33.5). */

@@ -8,7 +8,10 @@ import {
   type SavedRecord,
 } from '../../sources/records.js';
 
-/** Maximum number of records. The oldest one that no runner has asked for lately makes room. */
+/**
+ * Maximum number of records. The oldest one that no runner has asked for lately makes room.
+ * @limit Records of saved state, and services with saved results | {count} each | The oldest unused record is dropped.
+ */
 const MAX_RECORDS = 2048;
 /** Time for which a record counts as used after a runner has asked for it, in ms. */
 const USED_FOR = 60_000;

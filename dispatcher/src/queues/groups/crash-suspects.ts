@@ -2,7 +2,11 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { isLastAttempt } from './retry-bypass.js';
 
-/** Maximum number of suspects of each kind per group. Further messages get an ordinary last attempt. */
+/**
+ * Maximum number of suspects of each kind per group. Further messages get an ordinary last attempt.
+ * @limit Jobs per group that wait to run alone after a crash | {count} | Further ones share a consumer on their last
+ * attempt.
+ */
 const MAX_SUSPECTS = 1024;
 /** A single crash is no sign of a fatal job, and must not cost the consumers their concurrency. */
 const MIN_FAILURES = 2;

@@ -1,7 +1,11 @@
 import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 
-/** Maximum number of messages whose interrupted deliveries are counted. Every commit of the group writes the counts. */
+/**
+ * Maximum number of messages whose interrupted deliveries are counted. Every commit of the group writes the counts.
+ * @limit Unfinished jobs per group that a shutdown has interrupted | {count} | Further ones are redelivered without a
+ * higher delivery count.
+ */
 const MAX_INTERRUPTED = 1024;
 
 /** Counts the deliveries that a shutdown, crash or operator has interrupted. They raise the delivery count, but have not failed. */

@@ -3,7 +3,11 @@ import type { Range } from '../ranges.js';
 import type { Group } from './group.js';
 import { State } from './message-page.js';
 
-/** Number of the latest reports of finished messages that are repeated after a reconnect. */
+/**
+ * Number of the latest reports of finished messages that are repeated after a reconnect.
+ * @limit Dead letters and removals that are reported again to a consumer without a group after a reconnect | The latest
+ * {count} | An earlier message can be delivered again after a restart.
+ */
 const MAX_REPEATED = 1024;
 
 type FinishReason = 'dead letter' | 'removed';

@@ -3,7 +3,11 @@ import type { Reclaimed } from './in-flight.js';
 import type { Member, RetryDelay } from './member.js';
 import { State } from './message-page.js';
 
-/** Maximum number of message ranges that a consumer can acknowledge late. The lowest ones are forgotten first. */
+/**
+ * Maximum number of message ranges that a consumer can acknowledge late. The lowest ones are forgotten first.
+ * @limit Ranges of timed-out messages that one consumer can acknowledge late | {count} | The oldest fail with
+ * `NOT_HELD`, and are retried.
+ */
 const MAX_ACKNOWLEDGEABLE = 4096;
 
 /** The reason of a failed attempt that has exceeded the acknowledgement timeout. */

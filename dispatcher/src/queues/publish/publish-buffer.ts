@@ -8,7 +8,11 @@ import { SharedChunk, type SharedMessages } from '../storage/shared-chunk.js';
 import { OWN_FLAGS, PUBLISHER_FLAGS, stamp } from '../storage/stored-message.js';
 import { type Confirm, Publisher, type PublishRefusal, type Run } from './publisher.js';
 
-/** Maximum number of publishers that a queue tracks for deduplication. The least recently used one is evicted first. */
+/**
+ * Maximum number of publishers that a queue tracks for deduplication. The least recently used one is evicted first.
+ * @commonLimit Publishers whose resends a queue recognizes | {count}, with their last {count PUBLISHER_RANGES} commits
+ * | An older resend fails with `REQUEST_INVALID`.
+ */
 export const MAX_PUBLISHERS = 1024;
 /** Heap overhead of one buffered batch of messages, in bytes. */
 export const RUN_OVERHEAD = 128;

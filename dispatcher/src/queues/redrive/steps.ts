@@ -1,7 +1,10 @@
 import type { Random } from '@trunkline/proto/internal';
 import { hex } from '../../core/hex.js';
 
-/** Maximum number of remembered steps. Above the limit, the oldest is forgotten. */
+/**
+ * Maximum number of remembered steps. Above the limit, the oldest is forgotten.
+ * @limit Remembered steps of redrives | {count} | A redrive that repeats an older step reports `uncertain`.
+ */
 const MAX_STEPS = 1024;
 
 /**

@@ -2,13 +2,19 @@ import { type Clock, type Log, Timer, type Timers, TrunklineError } from '@trunk
 import type { Committer } from './committer.js';
 import type { Store, StoreSnapshot } from './store.js';
 
-/** Time without a read after which a backup is abandoned, in ms. */
+/**
+ * Time without a read after which a backup is abandoned, in ms.
+ * @limit Time between the reads of a backup | {ms} | The backup is cancelled.
+ */
 const ABANDON_AFTER = 30_000;
 /** Time without a read after which a new backup may replace the running one, in ms. */
 const REPLACE_AFTER = 5000;
 /** Time for which a backup waits for unconfirmed changes, in ms. */
 const FLUSH_TIMEOUT = 2000;
-/** Maximum number of reads in progress. Together with the size limit of a read, it bounds the memory of a backup. */
+/**
+ * Maximum number of reads in progress. Together with the size limit of a read, it bounds the memory of a backup.
+ * @limit Concurrent reads of a backup | {count} | Rejected
+ */
 const MAX_READS = 4;
 
 interface BackupsOptions {

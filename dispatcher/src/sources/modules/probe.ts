@@ -2,7 +2,7 @@ import { fork } from 'node:child_process';
 import { basename } from 'node:path';
 import { type ModuleCode, WRONG_EXPORT } from '../module-code.js';
 
-/** Time that a module has to load, in ms. */
+/** @limit Time to load a module | {ms} | The module counts as broken. */
 const LOAD_LIMIT = 30_000;
 /** Maximum number of modules that are tested at once. */
 const MAX_PROCESSES = 8;

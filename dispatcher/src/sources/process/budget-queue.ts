@@ -6,7 +6,7 @@ import type { Outlet } from './outlet.js';
 import { SourceError, type SourceParts, Timeout } from './source.js';
 import { Triage } from './triage.js';
 
-/** Maximum number of requests that wait for the budget, apart from polls. */
+/** @limit Requests other than polls that wait for the budget | {count} | The stream is stale, or the fetch fails. */
 const MAX_WAITING = 10_000;
 
 /** Something that waits for the budget. */

@@ -17,7 +17,7 @@ const RENEWALS = 4;
 const SEAL_EVERY = 900;
 /** Time for which new poll results are collected for one report, in ms. */
 const RESULTS_WITHIN = 50;
-/** Longest wait for a dispatcher to store a record, and for a source to come to rest before a handover, in ms. */
+/** @limit Wait for a record to be stored, or for a request before a handover | {ms} | The runner continues. */
 const STORE_WITHIN = 3000;
 
 /** What the dispatchers give to one source. */

@@ -3,7 +3,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MAX_RESULTS_DATA, NO_RESULTS, nextVersion, resultsIdOf, type SavedRecord } from '../records.js';
 import { decrypt, encrypt } from './cipher.js';
 
-/** Maximum size of one compressed result, and of those of a service before their Base64 encoding, in bytes. */
+/** @commonLimit Compressed saved results | {bytes} each, {bytes MAX_BYTES} per service | The result is not saved. */
 const MAX_RESULT = 128 * 1024;
 const MAX_BYTES = (MAX_RESULTS_DATA / 4) * 3;
 const NAME_BYTES = 16;

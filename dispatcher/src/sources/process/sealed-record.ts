@@ -2,7 +2,7 @@ import { hash, hkdfSync } from 'node:crypto';
 import { nextVersion, type SavedRecord } from '../records.js';
 import { decrypt, encrypt } from './cipher.js';
 
-/** Maximum size of the values in a stored record, in bytes. Those that have not changed for longest are left out. */
+/** @limit Saved event IDs of a source | {bytes} | The quietest streams restart without `Last-Event-ID`. */
 const MAX_BYTES = 16 * 1024;
 /** Maximum number of values in memory. */
 const MAX_VALUES = 10_000;

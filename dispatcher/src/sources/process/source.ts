@@ -74,7 +74,7 @@ export interface SourceSetting extends SourceParts {
   readonly results?: ReadonlyMap<number, ResultRecord>;
 }
 
-/** Maximum size of the values that one source retains, in bytes. */
+/** @commonLimit Retained data per source | {bytes} | A poll is stale, and a feed's message is not retained. */
 export const MAX_RETAINED_BYTES = 256 * 1024 * 1024;
 /** Minimum time between two warnings about one source, in ms. */
 const WARN_EVERY = 60_000;

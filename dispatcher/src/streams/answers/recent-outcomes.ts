@@ -7,6 +7,10 @@ import { OUTCOME_LIFETIME } from '../commands/kept-outcomes.js';
 import { type CallOutcome, canBePacked, OutcomePage, SharedOutcome } from './outcome-page.js';
 import { idOf, type Resendable } from './resends.js';
 
+/**
+ * @commonLimit Kept outcomes of calls | {count MAX_PER_SESSION} per session, and {bytes} in total or
+ * {bytes RESERVED_BYTES} while memory is low | A resent call runs again.
+ */
 const MAX_BYTES = 32 * 1024 * 1024;
 /** The newest outcomes are not evicted with the caches, because a resend would then repeat its run. */
 const RESERVED_BYTES = 1024 * 1024;

@@ -8,7 +8,10 @@ import type { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
 import { findResult } from './results.js';
 
-/** Maximum number of requests whose resends a run recognizes. The newest count. */
+/**
+ * Maximum number of requests whose resends a run recognizes. The newest count.
+ * @limit Callers whose resends one run recognizes | The newest {count} | The resend of another starts a run.
+ */
 const MAX_REQUESTS = 100_000;
 
 /** Identifies a request across the sessions of its client, relay or node. */

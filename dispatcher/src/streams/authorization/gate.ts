@@ -17,9 +17,16 @@ import { type Decision, decisionOf } from './decision.js';
 import type { Parked } from './parked.js';
 import { noteDecision, noteRefusal } from './refusals.js';
 
-/** How long an unused decision stays open, and a paused subscription's stream, in ms. A reconnect then needs no new run. */
+/**
+ * How long an unused decision stays open, and a paused subscription's stream, in ms. A reconnect then needs no new run.
+ * @limit An unused `true` of an authorizer, and the stream of a paused subscription | {ms} | The stream closes, unless
+ * its `linger` is longer.
+ */
 const LINGER = 30_000;
-/** How long open subscriptions continue after an invalidation that no run has confirmed, in ms. */
+/**
+ * How long open subscriptions continue after an invalidation that no run has confirmed, in ms.
+ * @limit Wait for an invalidated authorizer | {ms} | Its open subscriptions pause.
+ */
 const GRACE = 2000;
 /** Interval for checking whether the backlogs of ended subscriptions have been sent, in ms. */
 const SWEEP = 1000;

@@ -4,7 +4,7 @@ import type { Ending } from '../../providers/upstream.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
 
-/** Maximum number of refusals that are remembered per session. */
+/** @limit Refused requests that a session's `authorization` lists | {count} | The others are not shown. */
 const MAX_REFUSALS = 10;
 /** Time after its last error for which an authorizer counts as failing, in ms. */
 const FAILING_FOR = 60_000;

@@ -59,7 +59,11 @@ export const OTHER_PARAMS: Ending = {
 export const NOT_FORWARDED =
   'this node has none, and commands are not forwarded to other nodes, so connect a provider to every node';
 
-/** Maximum number of further attempts that a command tracks. The others count as started at once. */
+/**
+ * Maximum number of further attempts that a command tracks. The others count as started at once.
+ * @limit Repeated keys of an unfinished command that are tracked for resends | {count} | After a lost connection, an
+ * unstarted command can get `OUTCOME_UNKNOWN`.
+ */
 const MAX_JOINED = 16;
 
 const TOO_LARGE: Ending = {

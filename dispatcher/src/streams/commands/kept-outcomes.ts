@@ -6,10 +6,17 @@ import type { Service } from '../services.js';
 import { KeyIndex, type OutcomeKey, type Slot } from './key-index.js';
 import { type Outcome, OutcomeList } from './outcome-list.js';
 
-/** Time for which an outcome is kept, in ms. */
+/**
+ * Time for which an outcome is kept, in ms.
+ * @commonLimit Kept outcomes of commands | {ms}, and {bytes MAX_BYTES_PER_SERVICE} per service | The oldest are
+ * evicted.
+ */
 export const OUTCOME_LIFETIME = 300_000;
 const MAX_BYTES_PER_SERVICE = 32 * 1024 * 1024;
-/** A larger answer is not kept, so that a few of them cannot displace all other keys. */
+/**
+ * A larger answer is not kept, so that a few of them cannot displace all other keys.
+ * @commonLimit Answer in a kept outcome | {bytes} | A repeated command gets `OUTCOME_UNKNOWN`, and a call runs again.
+ */
 export const MAX_KEPT_ANSWER = 256 * 1024;
 /** Estimated memory overhead of an outcome, in bytes. */
 const OVERHEAD = 400;

@@ -6,9 +6,14 @@ import type { Core } from '../../core/core.js';
 import type { Peer } from '../../peers/peer.js';
 import { OUTCOME_LIFETIME } from './kept-outcomes.js';
 
-/** Maximum number of lost sessions whose receipts are kept. */
+/**
+ * @limit Lost sessions whose unstarted commands can be resent | {count}, for {ms OUTCOME_LIFETIME} | `OUTCOME_UNKNOWN`
+ */
 const MAX_LOST = 100_000;
-/** Maximum number of repeated keys that a receipt tracks separately from the earlier commands of its session. */
+/**
+ * @limit Repeated keys of a session that are tracked for resends | The last {count} | After a lost connection, an
+ * unstarted command can get `OUTCOME_UNKNOWN`.
+ */
 const MAX_SHARED = 64;
 
 const scopes = new WeakMap<Peer['principal'], string>();

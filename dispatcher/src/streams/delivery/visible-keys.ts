@@ -4,7 +4,10 @@ import { readInput } from '../../filters/message-input.js';
 import type { RetainingStream } from '../retained/retaining-stream.js';
 import { tombstoneFor } from '../retained/tombstones.js';
 
-/** Maximum memory for the key names of one lane, in bytes. That is enough for about 20,000 short keys. */
+/**
+ * Maximum memory for the key names of one lane, in bytes. That is enough for about 20,000 short keys.
+ * @limit Keys remembered per filter, for tombstones | {bytes} | Subscribers that may have missed a tombstone get a gap.
+ */
 const MAX_BYTES = 2 * 1024 * 1024;
 const sizeOf = (key: string): number => 80 + 2 * key.length;
 

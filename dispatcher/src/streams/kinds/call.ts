@@ -5,7 +5,11 @@ import { needsOnlyResult } from '../delivery/joining.js';
 import type { StreamKind } from './kind.js';
 import { provided } from './provided.js';
 
-/** Time for which a relay or node remembers the run of a caller whose connection was lost, in ms. */
+/**
+ * Time for which a relay or node remembers the run of a caller whose connection was lost, in ms.
+ * @limit Wait of a declared call at an edge or node for the resend of a lost caller | {ms} | The resend starts another
+ * run.
+ */
 const RESEND_WAIT = 60_000;
 
 /**

@@ -5,7 +5,10 @@ import { failOver } from '../status/failover.js';
 import type { StreamKind } from './kind.js';
 import { StreamState } from './state.js';
 
-/** Time for which a run continues for the resend of a caller whose connection was lost, in ms. */
+/**
+ * Time for which a run continues for the resend of a caller whose connection was lost, in ms.
+ * @limit Wait of a run for the resend of a lost caller | {ms} | The resend starts another run.
+ */
 const RESEND_WAIT = 10_000;
 
 /** The rules of a stream that any provider of its code can serve at any time. Each kind overrides some of them. */

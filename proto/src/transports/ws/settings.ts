@@ -69,7 +69,10 @@ export function wsSettings({
   return settings;
 }
 
-/** Maximum size of a HELLO including its WebSocket frame, in bytes. Tokens are at most a few kilobytes. */
+/**
+ * Maximum size of a HELLO including its WebSocket frame, in bytes. Tokens are at most a few kilobytes.
+ * @limit WebSocket data before the first complete batch | {bytes} | The connection is closed.
+ */
 export const MAX_GREETING = 64 * 1024;
 
 /** @throws TrunklineError OPTION_INVALID */

@@ -12,7 +12,10 @@ import { readMeta } from '../format/native-form.js';
  * letter is routed with all keys again, so the BCC keys are stored as short strings in the message's metadata.
  */
 
-/** Maximum size of the stored BCC keys, in bytes. Leaves room for the rest of the metadata. */
+/**
+ * Maximum size of the stored BCC keys, in bytes. Leaves room for the rest of the metadata.
+ * @limit `BCC` keys of a message | {bytes} | Channel error 406
+ */
 const MAX_HIDDEN = MAX_META - 1024;
 
 /** A published message after its BCC header has been moved to the metadata. */

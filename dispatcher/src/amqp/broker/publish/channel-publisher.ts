@@ -14,7 +14,7 @@ import { PublishRun, storedSize } from './publish-run.js';
 import { fixedTarget, type Target } from './publish-target.js';
 import { BROKER_PROPERTIES, PublishedProperties } from './published-properties.js';
 
-/** Maximum size of a message body, the same as in RabbitMQ. */
+/** @limit Message body | {bytes} | Channel error 406 */
 export const MAX_BODY = 128 * MIB;
 /** Reply code of `basic.return` for an unroutable message. */
 const NO_ROUTE = 312;

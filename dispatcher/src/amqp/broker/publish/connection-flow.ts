@@ -7,7 +7,7 @@ import type { Backpressure } from './backpressure.js';
 import type { LargeMessageSender } from './large-messages.js';
 import type { PublishSource } from './publish-backlog.js';
 
-/** Maximum memory for one connection's publishes that are not stored yet, in bytes. */
+/** @limit Unstored publishes per connection | {bytes} | Reading stops until half is stored. */
 const MAX_UNCONFIRMED = 8 * MIB;
 /**
  * Maximum number of unfinished appends of one connection's wide fan-outs to in-memory queues. They are limited by CPU

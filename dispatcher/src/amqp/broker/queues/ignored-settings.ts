@@ -5,7 +5,10 @@ import { ALTERNATE } from '../routing/exchange.js';
 import type { VirtualHost } from '../virtual-host.js';
 import { isQueueArgument } from './queue-arguments.js';
 
-/** Maximum number of unknown arguments that are logged for one queue. Clients can invent any number of them. */
+/**
+ * Maximum number of unknown arguments that are logged for one queue. Clients can invent any number of them.
+ * @limit Unknown arguments of a configured queue | {count} | Further ones cause no warning.
+ */
 const MAX_UNKNOWN = 16;
 
 const option = (name: string) => `use the queue's option "${name}" instead`;

@@ -9,6 +9,7 @@ import type { PriorityLevel } from './priority-level.js';
 /**
  * Maximum number of unacknowledged messages if the client sets no prefetch limit. The cap bounds the memory used to
  * track out-of-order acknowledgements.
+ * @limit Unacknowledged messages per consumer without prefetch | {count} | Deliveries pause.
  */
 export const UNLIMITED = 65_535;
 const MAX_SIZE = 2 ** 31;

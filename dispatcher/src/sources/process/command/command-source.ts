@@ -14,7 +14,7 @@ import { Commands, paramsText, type Run } from './commands.js';
 
 /** A command has no budget. Its starts are limited by `maxProcesses`, by its interval and by the backoff. */
 const NO_BUDGET = { requests: 2e9, per: 1000, burst: 1e9 };
-/** Maximum number of polled params, and the shortest time for which a result is remembered, in ms. */
+/** @limit Polled params of a command | {count} | Rejected */
 const MAX_POLLS = 100_000;
 const GRACE = 30_000;
 

@@ -1,6 +1,6 @@
 import { ENTRY_BYTES, type TopicState } from './topic-state.js';
 
-/** Maximum size of the remembered values, in bytes. */
+/** @limit Values of a service's topics without subscribers | {bytes} | The quietest topic loses its value. */
 const MAX_BYTES = 8 * 1024 * 1024;
 
 /**

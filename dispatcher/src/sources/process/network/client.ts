@@ -34,7 +34,7 @@ import {
   type Transport,
 } from './transport.js';
 
-/** Maximum size of an error body that is read, in bytes. A larger `maxBody` applies if a rule may take it for data. */
+/** @limit Body of an error that no rule takes for data | {bytes} | The response is judged without its body. */
 const MAX_ERROR_BODY = 64 * 1024;
 /** Shortest pause after a success that is logged, in ms. */
 const LOGGED_PAUSE = 60_000;

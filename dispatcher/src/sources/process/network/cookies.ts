@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import type * as ToughCookie from 'tough-cookie';
 import type { ResponseHead } from './transport.js';
 
-/** Maximum number of cookies in a session. Further names are ignored. */
+/** @limit Cookies of a login's session | {count} | Further names are ignored. */
 const MAX_COOKIES = 100;
 /** Stands in for the byte A0, which the parser would trim as a space, although "à" ends with it in UTF-8. */
 const MASK = '\u0100';

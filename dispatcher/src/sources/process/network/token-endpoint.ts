@@ -10,7 +10,7 @@ import { networkError, nodeTransport, type ResponseHead, readBody } from './tran
 
 /** Minimum timeout of a request with a refresh token, in ms. The answer may hold the only valid successor. */
 const ROTATION_TIMEOUT = 60_000;
-/** Maximum size of an answer, in bytes. */
+/** @limit Answer of a token endpoint | {bytes} | The token request fails. */
 const MAX_ANSWER = 1024 * 1024;
 
 export interface TokenAnswer extends ResponseHead {

@@ -22,7 +22,7 @@ export interface OpenResponse extends ResponseHead {
 /** A connection from the pool has closed before any response, as when the server's idle timeout crosses the request. */
 export class ReusedConnectionClosed extends SourceError {}
 
-/** Maximum size of a response's headers, in bytes. It is that of Chromium. */
+/** The size is that of Chromium. @limit Headers of an HTTP response | {bytes} | The request fails. */
 const MAX_HEADERS = 256 * 1024;
 const CLOSED = /^(ECONNRESET|EPIPE)$/;
 

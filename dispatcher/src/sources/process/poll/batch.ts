@@ -4,7 +4,7 @@ import { Line } from '../line.js';
 import { ListCheck } from './list-check.js';
 import type { Poll } from './poll.js';
 
-/** Maximum total length of the keys in a URL, in characters. Servers commonly refuse a request line above 8 KiB. */
+/** Servers often refuse 8 KiB. @limit All keys in a URL | {count} characters | The batch is smaller. */
 const MAX_URL_KEYS = 6000;
 /** Number of failures after a success that a search answers by halving the request. It then needs another success. */
 const SPLITS_PER_SUCCESS = 8;

@@ -17,7 +17,7 @@ import { SourceError, Timeout } from '../source.js';
 
 /** Time that a server has to answer the close frame, in ms. */
 const CLOSE_WITHIN = 1000;
-/** Maximum number of messages from a module that wait to be sent. */
+/** @limit A module's messages that wait for `sendEvery` | {count} | The connection is replaced. */
 const MAX_OUTGOING = 10_000;
 
 const TEXT = { contentType: '', isBinary: false };

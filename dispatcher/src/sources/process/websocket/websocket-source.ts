@@ -21,7 +21,7 @@ const MAX_DIAL_BACKOFF = 60_000;
 const FETCH_BUDGET = { requests: 60, per: 60_000, burst: 6 };
 /** Time that a service which joins a subscribed topic waits for a value before it asks for one, in ms. */
 const VALUE_WITHIN = 1000;
-/** Maximum length of a topic, in characters. A feed closes the shared connection if a message is too long. */
+/** A feed may close the connection at a long message. @limit Topic | {count} characters | `PARAMS_INVALID` */
 const MAX_TOPIC = 256;
 const MAX_REMEMBERED_REFUSALS = 10_000;
 
