@@ -43,7 +43,7 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
     ],
   },
   {
-    reason: 'The difference is documented in docs/cluster.md.',
+    reason: 'The difference is documented in docs/cluster-reference.md.',
     tests: [
       // Sessions between nodes count toward `maxSessions`.
       'dispatcher/access/limits: counts and audits sessions rejected by maxSessions',

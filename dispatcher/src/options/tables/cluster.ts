@@ -54,7 +54,7 @@ export const clusterOptions = {
   grace: duration('How long a node can be disconnected from NATS before it is removed from the cluster.').default('1s'),
   alone: choice(
     ['keep', 'stop'],
-    'Behavior of a node that [loses NATS](cluster.md#nats-failures): `"keep"` continues to serve its streams, which other nodes may duplicate, and `"stop"` releases them.',
+    'Behavior of a node that [loses NATS](cluster-reference.md#failures): `"keep"` continues to serve its streams, which other nodes may duplicate, and `"stop"` releases them.',
   ).default('keep'),
   maxLinkDelay: duration(
     'Longest expected wait of a post or push for an [overloaded link](cluster-reference.md#overloaded-links) to another node, or to the log of replicated queues. Beyond that, it is refused with status 429.',

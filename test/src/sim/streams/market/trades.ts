@@ -154,7 +154,7 @@ export class Trades {
     const crashing = world.dice.some(providers, 0.8);
     for (const provider of crashing) provider.crash(world.dice.between(10, LONGEST_RESTART));
     // The nodes lose and regain their only offers one by one, and the stream can move with each change. A new owner
-    // "waits up to `lease` for the provider to confirm the cancellation" (cluster-reference.md).
+    // "waits up to `lease` for the provider to confirm the cancellation" (internals/cluster.md).
     if (crashing.length === providers.length && scenario.topology.includes('cluster') && !scenario.hasStaticProviders)
       this.model.disturbedUntil = world.now + LONGEST_RESTART + LEASE;
     // A merged stream has a gap when it notices a provider's loss, and another when a static one's outage ends.
