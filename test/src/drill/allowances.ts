@@ -108,7 +108,7 @@ const COSTS: readonly Allowance[] = [
     // The budget's period.
     lagMs: 60_000,
     maxFactor: 2,
-    page: 'running-sources.md',
+    page: 'source-reference.md',
     sentence: 'A node that is cut off from NATS keeps its runner active',
   },
   {
@@ -120,7 +120,7 @@ const COSTS: readonly Allowance[] = [
     lagMs: RECONNECT_MS,
     maxFactor: 2,
     page: 'upgrading.md',
-    sentence: 'an HTTP source polls each [saved result](running-sources.md#saved-results) once more',
+    sentence: 'an HTTP source polls each [saved result](source-reference.md#saved-results) once more',
   },
 ];
 
@@ -273,7 +273,7 @@ const GAPS: readonly Allowance[] = [
     // The streams move to the node of the next runner.
     workload: /^sources\/poll$/,
     during: /^(replicated|fixed-home): \w+ upstream(-dispatchers)?$/,
-    page: 'running-sources.md',
+    page: 'source-reference.md',
     sentence: "for 10 seconds also yields, so one node's lost route does not stop a source",
   },
 ];

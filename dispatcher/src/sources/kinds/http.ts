@@ -90,7 +90,7 @@ const serviceOptions = {
     'Reads the response as server-sent events (`"sse"`) or JSON lines (`"lines"`) instead of polling.',
   ),
   resumes: flag(
-    'Whether the server [continues after `Last-Event-ID`](sources.md#recipe-server-sent-events). Otherwise every reconnection is a gap, and a table is loaded again. With `false`, the ID is never sent.',
+    'Whether the server [continues after `Last-Event-ID`](source-reference.md#event-streams). Otherwise every reconnection is a gap, and a table is loaded again. With `false`, the ID is never sent.',
   ).having({ defaultText: 'not assumed' }),
   until: nonEmpty('a string', 'The text of the message that completes an event stream, such as `"[DONE]"`.'),
   ...feedOptions,

@@ -37,10 +37,10 @@ export const stateOptions = {
     'What a response without a list at `each` means: `"stale"` keeps the last state, and `"empty"` is an empty list.',
   ).with({ default: 'stale' }),
   saveResults: flag(
-    'Whether the results of polls [survive restarts and takeovers](running-sources.md#saved-results).',
+    'Whether the results of polls [survive restarts and takeovers](source-reference.md#saved-results).',
   ).having({ defaultText: 'as in the source, or `false`' }),
   maxSavedAge: duration(
-    'Maximum [age](running-sources.md#age-of-saved-results) of a saved result that a stream receives.',
+    'Maximum [age](source-reference.md#saved-results) of a saved result that a stream receives.',
     TEN_YEARS,
   ).having({ defaultText: 'as in the source, or none' }),
 };

@@ -13,7 +13,7 @@ test('every entry of the catalogue has a test and a row in the index, and its mo
   const entries = files.flatMap((file) => /^(.*)\.jsonc$/.exec(file)?.[1] ?? []).sort();
   // server-outages.long.ts runs the commands against real servers.
   assert.deepEqual([...Object.keys({ ...apis, ...feeds, ...formats }), 'mosquitto', 'psql', 'redis'].sort(), entries);
-  const listed = rows(read('docs/source-catalogue.md'), /\.jsonc/).map(([cell]) => /([\w-]+)\.jsonc/.exec(cell!)![1]);
+  const listed = rows(read('examples/sources/README.md'), /\.jsonc/).map(([cell]) => /([\w-]+)\.jsonc/.exec(cell!)![1]);
   assert.deepEqual(listed.sort(), entries);
   for (const name of entries.filter((entry) => files.includes(`${entry}.mjs`)))
     assert.ok(read(`examples/sources/${name}.mjs`).trimEnd().split('\n').length < 40, name);
