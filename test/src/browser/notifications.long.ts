@@ -8,7 +8,7 @@ import { NatsServer } from '../support/nats-server.js';
 import { FULL_SHARE } from '../support/process-cluster.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { type AnyBrowser, blockOf, LIMIT, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
+import { type AnyBrowser, fileOf, LIMIT, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
 
 /** Opens ten tabs of one user in the given browser, and one of another user in Chromium. */
 async function followRecipe(
@@ -119,7 +119,7 @@ test('a page that opens during an outage recovers', requires(...PROGRAMS, 'chrom
 
 test('an EventSource renews its cookie, which expires with its token', requires(...PROGRAMS, 'chromium'), async (t) => {
   const node = await startNode(t, {}, { cookie: 'trunkline' });
-  const site = await startSite(t, [node], 5, blockOf('nginx').replace(/location ~ \S+/, 'location /services/'));
+  const site = await startSite(t, [node], 5, fileOf('nginx.conf').replace(/location ~ \S+/, 'location /services/'));
   site.write(
     'public/index.html',
     `<ul></ul><script type="module">

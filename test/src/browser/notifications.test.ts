@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Browser } from '../support/browser.js';
 import { requires } from '../support/requirements.js';
 import { signWithSecret } from '../support/shared-secret.js';
-import { blockOf, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
+import { fileOf, openTab, PRINTED, PROGRAMS, startNode, startSite } from './notifications.js';
 
 test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => {
   const [browser, node] = await Promise.all([Browser.start(t), startNode(t)]);
@@ -22,7 +22,7 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     await tab.reload();
     await tab.reaches('requests > 1');
     await site.runCommands();
-    site.write('public/token.php', blockOf('php', 1));
+    site.write('public/token.php', fileOf('public/token.php'));
     await tab.hasReceived([...PRINTED, ...PRINTED]);
   });
 
@@ -36,7 +36,7 @@ test('the notification recipe', requires(...PROGRAMS, 'chromium'), async (t) => 
     site.write('public/stored.php', '<?php http_response_code(500); echo "[]";');
     await node.daemon.start();
     await tab.reaches('loads > 2');
-    site.write('public/stored.php', blockOf('php', 3));
+    site.write('public/stored.php', fileOf('public/stored.php'));
     await tab.hasReceived([...PRINTED, ...PRINTED, 'missed']);
   });
 

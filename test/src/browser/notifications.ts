@@ -1,11 +1,11 @@
-// Runs the files of docs/notifications.md with PHP and nginx. Only the ports, the tokens' lifetime and `kick` differ.
+// Runs the files of examples/notifications with PHP and nginx. Only the ports, the tokens' lifetime and `kick` differ.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { isDeepStrictEqual, promisify } from 'node:util';
-import { blocksOf, read } from '../docs/repository.js';
+import { blocksOf, filesUnder, read } from '../docs/repository.js';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
 import { startNginx } from '../support/nginx.js';
 import { freePort } from '../support/process-system.js';
@@ -14,7 +14,7 @@ import { until } from '../support/wait.js';
 
 export const LIMIT = 120_000;
 export const PROGRAMS = ['linux', 'sh', 'php', 'nginx'] as const;
-export const blockOf = blocksOf('docs/notifications.md');
+export const fileOf = (name: string) => read(`examples/notifications/${name}`);
 
 /** Counts a page's connections, its requests for stored notifications, and its other requests. */
 const RECORD = `{
@@ -37,7 +37,7 @@ export interface AnyBrowser {
 
 export async function startNode(t: TestContext, more: object = {}, http: object = {}) {
   const address = `127.0.0.1:${await freePort()}`;
-  const settings = JSON.parse(blockOf('json').replace(/\$\{JWT_SECRET\}/, SECRET));
+  const settings = JSON.parse(fileOf('trunkline.json').replace(/\$\{JWT_SECRET\}/, SECRET));
   settings.access.roles.backend.admin = ['kick'];
   return {
     address,
@@ -50,17 +50,14 @@ export async function startSite(
   t: TestContext,
   nodes: { address: string }[],
   seconds = 300,
-  server = blockOf('nginx'),
+  server = fileOf('nginx.conf'),
 ) {
   const cwd = temporaryFolder(t);
   mkdirSync(join(cwd, 'public'));
   const write = (name: string, text: string) =>
     writeFileSync(join(cwd, name), text.replace('time() + 300', `time() + ${seconds}`));
-  write('trunkline.php', blockOf('php').replace('127.0.0.1:7480', nodes[0]!.address));
-  write('public/token.php', blockOf('php', 1));
-  write('public/login.php', blockOf('php', 2));
-  write('public/stored.php', blockOf('php', 3));
-  write('public/index.html', blockOf('html'));
+  write('trunkline.php', fileOf('trunkline.php').replace('127.0.0.1:7480', nodes[0]!.address));
+  for (const name of filesUnder('examples/notifications/public', '')) write(`public/${basename(name)}`, read(name));
   write('public/cookie.php', read('examples/login/cookie.php'));
   write('public/follow-stream.js', read('examples/web/follow-stream.js'));
   const options = { cwd, env: { ...process.env, JWT_SECRET: SECRET } };
@@ -82,7 +79,7 @@ export async function startSite(
     url: `http://127.0.0.1:${port}`,
     otherOrigin: `http://${backend}`,
     write,
-    runCommands: () => run('sh', '-ec', blockOf('sh', 1)),
+    runCommands: () => run('sh', '-ec', blocksOf('docs/notifications.md')('sh', 1)),
     notify: (events: unknown[]) => run('php', '-r', program, JSON.stringify(events)),
   };
 }

@@ -1,4 +1,4 @@
-// Runs the code of docs/streamed-answers.md. Only the port and the page's polling interval differ.
+// Runs the files of examples/streamed-answers. Only the port and the page's polling interval differ.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { blocksOf } from '../docs/repository.js';
+import { blocksOf, read } from '../docs/repository.js';
 import { adminFetch } from '../support/admin-token.js';
 import { Browser } from '../support/browser.js';
 import { startDaemon, temporaryFolder } from '../support/cli-daemon.js';
@@ -15,9 +15,9 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { startSite } from './react-site.js';
 
-const blockOf = blocksOf('docs/streamed-answers.md');
+const fileOf = (name: string) => read(`examples/streamed-answers/${name}`);
 
-const PAGE = `${blockOf('jsx').replace('5000', '200')}
+const PAGE = `${fileOf('Answer.jsx').replace('5000', '200')}
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { TrunklineProvider } from 'trunkline/react';
@@ -32,11 +32,11 @@ await writeAnswer({ set: (_, saved) => new Promise((done) => process.send(saved,
 
 test('the recipe for a streamed answer', requires('chromium'), async (t) => {
   const [browser, site, port] = await Promise.all([Browser.start(t), startSite(t, [PAGE]), freePort()]);
-  const { services } = JSON.parse(blockOf('json'));
+  const { services } = JSON.parse(blocksOf('docs/streamed-answers.md')('json'));
   const daemon = await startDaemon(t, { services, http: { address: `127.0.0.1:${port}`, origins: [site.origin] } });
   site.target.port = port;
   const cwd = temporaryFolder(t);
-  writeFileSync(join(cwd, 'backend.mjs'), blockOf('js').replace('7480', String(port)));
+  writeFileSync(join(cwd, 'backend.mjs'), fileOf('backend.mjs').replace('7480', String(port)));
   writeFileSync(join(cwd, 'writer.mjs'), WRITER);
   const { readAnswer } = await import(pathToFileURL(join(cwd, 'backend.mjs')).href);
   const db = new Map<string, { savedAt: number }>();

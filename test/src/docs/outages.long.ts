@@ -25,6 +25,7 @@ import {
   pollingOften,
   withOutage,
 } from './failing-system.js';
+import { read } from './repository.js';
 
 const run = promisify(execFile);
 const examplesOf = (pages: string[], pattern: RegExp) =>
@@ -145,7 +146,7 @@ for (const outage of OUTAGES) {
 
   test(`the PHP function notify throws if the server ${outage}`, requires('php'), async (t) => {
     const { port } = await failingApi(t, outage, () => {});
-    const code = exampleAt(port, 'docs/notifications.md', 'function notify').replace('<?php', '');
+    const code = read('examples/notifications/trunkline.php').replace(':7480', `:${port}`).replace('<?php', '');
     const { stdout } = await run('php', [
       '-r',
       `${code} try { notify('inbox', ['user' => 'ada'], []); } catch (Exception $e) { echo $e->getMessage(); }`,

@@ -43,11 +43,8 @@ test('every code block that calls another system is run against its outages', ()
     'docs/tables.md': TABLES,
     'docs/providers.md': ['weather.example'],
     'docs/http.md': ['fetchEventSource'],
-    // `browser/notifications.test.ts` makes the token route fail.
-    'docs/notifications.md': ['/token.php', 'function notify'],
-    // So do `browser/react-events.test.ts`, `next.long.ts` and `streamed-answers.test.ts` with their routes.
+    // `browser/react-events.test.ts` and `next.long.ts` make these routes fail.
     'docs/react.md': ['/api/notifications', '/api/token'],
-    'docs/streamed-answers.md': ['function writeAnswer', 'function Answer'],
     // `cli/template/react.long.ts` runs it against both outages.
     'docs/tutorial.md': ['/api/session'],
   };
