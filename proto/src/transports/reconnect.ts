@@ -5,7 +5,7 @@ export const NO_CONNECTION = 'no connection';
 
 /**
  * Limit for the growth of a handshake timeout, in milliseconds. A client loses that time on a connection that will never
- * be answered, so with the reconnect pause it must fit into the 10 seconds that guarantees.md allows for a return.
+ * be answered, so together with the reconnect pause it bounds the recovery that guarantees.md states.
  * @commonLimit Wait of a Node.js client for the transport's handshake | Doubles with each timeout, up to {ms} | The
  * client reconnects.
  */

@@ -21,7 +21,7 @@ export interface Allowance {
   readonly sentence: string;
 }
 
-/** Clients and edges are back "up to 10 s after" a dispatcher's return (guarantees.md). */
+/** Clients and edges are back within a handshake timeout and a pause after a dispatcher's return (guarantees.md). */
 const RECONNECT_MS = 10_000;
 
 const ANY = /./;
