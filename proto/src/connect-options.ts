@@ -35,7 +35,8 @@ export interface ConnectOptions {
   readonly name?: string;
   /**
    * Authentication token, or a function that returns one. The function is called for every new session, and again
-   * before the token expires, so that the session continues with the new token.
+   * before the token expires, so that the session continues with the new token. Logging an SDK object does not show the
+   * token, unless the logger evaluates hidden getters.
    */
   readonly token?: string | (() => string | Promise<string>);
   /** Aborting this signal cancels the wait for the first session, and `connect` rejects with ABORTED. */
@@ -56,7 +57,8 @@ export interface ConnectOptions {
   readonly limits?: Partial<SessionLimits>;
   /**
    * Time to try one address before failing over to the next, in milliseconds. For an address that stays silent, it
-   * doubles with each round, up to five times this value. Default: 2,000.
+   * doubles with each round, up to five times this value. A single address has only the handshake timeout of its
+   * transport, and then five times this value for the session. Default: 2,000.
    */
   readonly attemptMs?: number;
   /** Tries the addresses in random order, which spreads clients over the nodes of a cluster. Default: false. */

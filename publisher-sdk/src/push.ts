@@ -12,9 +12,12 @@ import type { Encoded, TypedProvider } from './typed-provider.js';
 
 /** Metadata and options for `push()`. */
 export interface PushOptions extends Partial<Pick<Meta, 'key' | 'tag' | 'attrs' | 'contentType'>> {
-  /** The params of the stream that receives the event. Default: none. */
+  /**
+   * The params of the stream that receives the event. For a per-user service, they include the string `user`. Default:
+   * none.
+   */
   readonly params?: unknown;
-  /** Marks a string or byte body as already encoded JSON, which is sent unchanged. Default: false. */
+  /** Marks a string or byte body as already encoded JSON, which the dispatcher validates. Default: false. */
   readonly json?: boolean;
   /** Timeout for the result, including any wait for a connection, in milliseconds (1..2^31-1). Default: 10,000. */
   readonly timeoutMs?: number;

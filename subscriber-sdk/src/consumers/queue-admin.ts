@@ -217,8 +217,8 @@ export class QueueAdmin {
   }
 
   /**
-   * Deletes a consumer group and its position, so that the queue no longer keeps messages for the group. Resolves with
-   * false if the group does not exist.
+   * Deletes a consumer group and its position, so that the queue no longer keeps messages for the group. Rejects with
+   * PARAMS_INVALID if the group does not exist, as do the other methods for a group.
    */
   async deleteGroup(code: number, group: string): Promise<boolean> {
     return (await this.call<{ deleted: boolean }>({ do: 'deleteGroup', code, group })).deleted;
@@ -237,7 +237,10 @@ export class QueueAdmin {
     return (await this.call<{ changed: boolean }>({ do: 'resumeGroup', code, group })).changed;
   }
 
-  /** Deletes all messages of a queue and resolves with their number. To delete only some, call `purgeMatching`. */
+  /**
+   * Deletes all messages of a queue and resolves with their number. Await earlier publishes first. To delete only some,
+   * call `purgeMatching`.
+   */
   purge(code: number): Promise<number>;
   async purge(code: number, options?: { readonly filter?: unknown; readonly dryRun?: unknown }): Promise<number> {
     // No compiler stops a JavaScript program that expects these options to spare messages.
