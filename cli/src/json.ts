@@ -3,11 +3,10 @@ import { type DataMessage, printable } from '@trunkline/proto/internal';
 
 export {
   attributesJson,
-  jsonLine,
+  jsonBodyFields,
   messageJson,
   type PrintedMessage,
   toJson,
-  withJsonBody,
 } from '@trunkline/dispatcher/internal/cli';
 
 /** Returns the body as text for display, or as base64 if the body is not valid UTF-8. */

@@ -4,12 +4,11 @@ export { decodeText } from './config/text.js';
 export {
   attributesJson,
   bodyText,
-  jsonLine,
+  jsonBodyFields,
   messageJson,
   type PrintedMessage,
   publishedLine,
   toJson,
-  withJsonBody,
 } from './http/json-lines/index.js';
 export { maxDuration, parseDuration } from './options/units.js';
 export { buildCommit, dispatcherVersion } from './version.js';

@@ -7,7 +7,7 @@ import { effectLines } from '../effects.js';
 import { Exit, Failure } from '../exit.js';
 import { groupNameOf } from '../group.js';
 import { groupTable } from '../group-table.js';
-import { jsonLine, toJson, withJsonBody } from '../json.js';
+import { jsonBodyFields, toJson } from '../json.js';
 import { stdout } from '../output.js';
 import { adminOptions, adminRequest, list, withClient } from './admin.js';
 import { action } from './queue-action.js';
@@ -61,8 +61,8 @@ type Peeked = PeekedMessage & { readonly json?: boolean };
 
 function peekedJson({ json = false, ...item }: Peeked): string {
   const { text, ...fields } = item;
-  const body = json && text !== undefined ? jsonLine(text) : undefined;
-  return body === undefined ? toJson(item) : withJsonBody(fields, body);
+  const body = json && text !== undefined ? jsonBodyFields(text) : undefined;
+  return body === undefined ? toJson(item) : `${toJson(fields).slice(0, -1)},${body}}`;
 }
 
 function peeked(message: Peeked): string {

@@ -2,10 +2,9 @@
 export {
   attributesJson,
   bodyText,
-  jsonLine,
+  jsonBodyFields,
   messageJson,
   type PrintedMessage,
   toJson,
-  withJsonBody,
 } from './message-json.js';
 export { type PublishedLine, publishedLine } from './published-line.js';
