@@ -166,7 +166,7 @@ export class ScanScheduler implements Resumable {
     if (!this.warnings.allows()) return;
     this.log.warn(
       { code: scan.code, rows: scan.rows, waiting: queue.size },
-      'snapshots are overloaded, so the newest go first; filter tables by key or tag, or split the stream by params',
+      'snapshots are overloaded, so the newest go first; filter tables with an equality, or split the stream by params',
     );
   }
 }

@@ -163,6 +163,15 @@ export function children(node: ASTNode): readonly ASTNode[] {
   }
 }
 
+export function mentions(root: ASTNode, variables: readonly string[]): boolean {
+  const open = [root];
+  for (let node = open.pop(); node !== undefined; node = open.pop()) {
+    if (node.op === 'id' && variables.includes(node.args)) return true;
+    for (const child of children(node)) open.push(child);
+  }
+  return false;
+}
+
 /** Whether a syntax node is a literal or a negated literal. */
 export function isLiteral(node: ASTNode): boolean {
   return node.op === 'value' || (node.op === '-_' && node.args.op === 'value');

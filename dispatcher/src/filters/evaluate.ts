@@ -1,6 +1,12 @@
 import type { Attributes } from '@trunkline/proto';
 import { Budget, failed, keysOf, kindOf, type Value } from './values.js';
 
+/**
+ * Maximum number of steps per filter evaluation, at about one step per operator or element. A message that exceeds the
+ * limit does not match.
+ */
+export const MAX_FILTER_STEPS = 200_000;
+
 /** The fields of a message that a filter can read. */
 export interface FilterInput {
   readonly tag: string;

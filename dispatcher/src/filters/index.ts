@@ -1,12 +1,9 @@
 export type { MistypedClaim } from './claim-types.js';
 export { ClaimsTemplate } from './claims-template.js';
 export { Condition } from './condition.js';
-export {
-  Filter,
-  FilterCompiler,
-  type FilterInput,
-  MAX_FILTER_STEPS,
-} from './filter.js';
+export type { Equality, Field } from './equalities.js';
+export { MAX_FILTER_STEPS } from './evaluate.js';
+export { Filter, FilterCompiler, type FilterInput } from './filter.js';
 export { FilterIndex } from './filter-index.js';
 export { compileJoined, joinFilters } from './join.js';
 export { parseJsonBody } from './json-body.js';

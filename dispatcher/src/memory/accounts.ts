@@ -33,7 +33,7 @@ export class RetainedAccount extends MemoryAccount {
   /** The size at which the total has stopped growing, in bytes. */
   private ceiling: number | undefined = undefined;
   /** The tables that have an index. */
-  readonly indexed = new Set<{ dropIndex(): void }>();
+  readonly indexed = new Set<{ dropIndexes(): void }>();
 
   constructor(
     budget: MemoryBudget,
@@ -63,7 +63,7 @@ export class RetainedAccount extends MemoryAccount {
   }
 
   dropIndexes(): void {
-    for (const table of this.indexed) table.dropIndex();
+    for (const table of this.indexed) table.dropIndexes();
   }
 
   private get floor(): number {

@@ -74,7 +74,7 @@ export const SLOW_FILES = [
   'dispatcher/streams/complete-state',
   'dispatcher/streams/declared-calls-random',
   'dispatcher/streams/heap-growth',
-  'dispatcher/streams/own-tag-snapshots',
+  'dispatcher/streams/indexed-snapshots',
   'dispatcher/streams/resumed-answers',
   'dispatcher/streams/snapshot-overload',
   'dispatcher/waiting/link-recovery',

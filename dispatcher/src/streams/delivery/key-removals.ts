@@ -18,6 +18,14 @@ function matching(index: FilterIndex<SpecialLane>, buffer: Uint8Array | undefine
   return lanes;
 }
 
+/** Returns those of the lanes whose filters do not match the response, which is parsed once. */
+function failing(lanes: ReadonlySet<SpecialLane>, buffer: Uint8Array, at: number): SpecialLane[] {
+  const isReadable = input.begin(buffer, at);
+  const failed = [...lanes].filter(({ options }) => !isReadable || !options.filter!.matches(input));
+  input.finish();
+  return failed;
+}
+
 /** Returns the key of a response, or undefined if its metadata is invalid, in which case it matches no filter. */
 function keyAt(buffer: Uint8Array, at: number): string | undefined {
   const key = input.begin(buffer, at) ? input.key : undefined;
@@ -86,14 +94,13 @@ export class KeyRemovals {
 
   /** Returns the lanes with the option `removals` whose filters a new value leaves. */
   private leaving(key: string, buffer: Uint8Array, at: number, previous: Uint8Array | undefined): SpecialLane[] {
-    const stays = (lane: SpecialLane) => passes(lane.options.filter, buffer, at);
-    if (previous !== undefined) {
-      return isTombstone(previous) ? [] : [...matching(this.watcherIndex, previous)].filter((lane) => !stays(lane));
-    }
+    if (previous !== undefined)
+      return isTombstone(previous) ? [] : failing(matching(this.watcherIndex, previous), buffer, at);
     if (this.knows(previous)) return [];
+    const staying = matching(this.watcherIndex, buffer, at);
     const leaving: SpecialLane[] = [];
     for (const lane of this.watchers) {
-      if (stays(lane)) lane.keys!.show(key);
+      if (staying.has(lane)) lane.keys!.show(key);
       else if (this.visibility(lane, key) === 'shown') leaving.push(lane);
       else this.warnIfUnsure(lane, key);
     }

@@ -12,15 +12,12 @@ import {
 import type { Missed } from '../../peers/outbox/recipient.js';
 import { type Snapshot, STEP_ROWS } from '../../peers/outbox/snapshot-source.js';
 import type { AnswerLog } from '../answers/answer-log.js';
-import type { ResponseReader } from '../retained/response-source.js';
+import { type ResponseReader, rowsToParse } from '../retained/response-source.js';
 import { isTombstone, tombstoneFor } from '../retained/tombstones.js';
 import { NOWHERE } from './announcements.js';
 import type { Lane } from './lane.js';
 import type { StreamMember } from './member.js';
 import { passes } from './visible-keys.js';
-
-/** A filter that parses bodies examines this many bytes in about the time of another small response. */
-const BYTES_PER_ROW = 256;
 
 /** Sends earlier responses to one subscription, as its filter shows them. */
 abstract class FilteredResponses implements Snapshot {
@@ -41,7 +38,7 @@ abstract class FilteredResponses implements Snapshot {
       return true;
     }
     const { filter } = this.member.lane.options;
-    if (filter !== undefined) this.examined += filter.usesBody ? Math.ceil(message.length / BYTES_PER_ROW) : 1;
+    if (filter !== undefined) this.examined += filter.usesBody ? rowsToParse(message) : 1;
     this.selected = this.isSkipped(message) ? undefined : this.select(message);
     return this.selected !== undefined;
   };

@@ -1,5 +1,5 @@
 import { readU32 } from '@trunkline/proto/internal';
-import type { Filter } from '../../filters/index.js';
+import type { Equality, Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';
 import { passes } from '../delivery/visible-keys.js';
@@ -165,7 +165,7 @@ export abstract class History implements ResponseSource {
     if (this.incompleteAt <= after) this.incompleteAt = 0;
   }
 
-  read(after: number, resumes: boolean, _keys?: readonly string[], _tag?: string): ResponseReader {
+  read(after: number, resumes: boolean, _keys?: readonly string[], _equalities?: readonly Equality[]): ResponseReader {
     return new HistoryReader(this, after, this.newest?.sequence ?? 0, resumes || this.showsRemovals);
   }
 

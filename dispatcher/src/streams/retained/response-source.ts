@@ -1,5 +1,12 @@
+import type { Equality } from '../../filters/index.js';
+
 /** Maximum number of filtered-out responses that a reader skips in one call. */
 export const MAX_SKIPPED = 256;
+/** A filter that parses bodies examines this many bytes in about the time of another small response. */
+const BYTES_PER_ROW = 256;
+
+/** Returns the cost of parsing a response's body, in small responses. */
+export const rowsToParse = ({ length }: Uint8Array): number => Math.ceil(length / BYTES_PER_ROW);
 
 /** Earlier responses of a stream, from which a snapshot is read: its retained responses, or its answer so far. */
 export interface ResponseSource {
@@ -9,9 +16,9 @@ export interface ResponseSource {
    * Returns a reader for the current responses with a sequence number above `after`.
    * @param resumes True if the subscriber may already know keys, and so needs the tombstones too.
    * @param keys The only keys that the subscriber can receive, if they are known. Others may then be left out.
-   * @param tag The same for the only tag.
+   * @param equalities Conditions without which a response may be left out too.
    */
-  read(after: number, resumes: boolean, keys?: readonly string[], tag?: string): ResponseReader;
+  read(after: number, resumes: boolean, keys?: readonly string[], equalities?: readonly Equality[]): ResponseReader;
   /** Calls `each` for every response with a sequence number above `after`. */
   visit(after: number, each: (message: Uint8Array) => void): void;
 }

@@ -1,6 +1,7 @@
 // The implementations of the service option `keep`.
 import { Fifo, Flag, messageKey, OFFSET, readU32 } from '@trunkline/proto/internal';
-import type { Filter } from '../../filters/index.js';
+import { TAG } from '../../filters/equalities.js';
+import type { Equality, Field, Filter } from '../../filters/index.js';
 import type { RetainedAccount } from '../../memory/accounts.js';
 import type { Keep } from '../../routing/service.js';
 import type { TableBatch } from '../delivery/new-keys.js';
@@ -12,13 +13,15 @@ import { ListReader } from './list-reader.js';
 import type { ResponseReader } from './response-source.js';
 import type { RetainedResponse } from './retained-response.js';
 import { RingHistory } from './ring.js';
-import { TagIndex, TagReader } from './tag-index.js';
+import { IndexReader, RowIndex } from './row-index.js';
 
 /** Maximum number of keys that are looked up in one step. More keys need the time slices of a scan. */
 const MAX_LOOKED_UP = 1024;
-/** A smaller table is scanned in one step, so it needs no tag index. */
+/** A smaller table is scanned in one step, so it needs no index. */
 const MIN_INDEXED = 256;
-/** The tag index is dropped after this many updates per row without a reader, when rebuilding it is cheaper. */
+/** Maximum number of indexed fields of a table other than the tag, because clients choose their filters. */
+const MAX_INDEXES = 4;
+/** An index is dropped after this many updates per row without a reader, when rebuilding it is cheaper. */
 const MAX_UNUSED_UPDATES = 4;
 /** Heap size of a key's string and map entry, without its characters, in bytes. */
 const KEY_OVERHEAD = 96;
@@ -83,8 +86,8 @@ export class LastPerKeyHistory extends History {
   private keyBytes = 0;
   /** Tombstones, retained for resuming subscribers. Tombstones are evicted before any live key. */
   private removals: Fifo<RetainedResponse> | undefined = undefined;
-  /** Created by the first snapshot that asks for a tag. */
-  private tags: TagIndex | undefined = undefined;
+  /** By field name. Each is created by the first snapshot that compares its field. */
+  private indexes: Map<string, RowIndex> | undefined = undefined;
   /** Whether a snapshot has asked for a tag while the table was too small for an index, as before its first load. */
   private awaitsIndex = false;
   /** Undefined while the table does not count against the budget, as after its stream has closed. */
@@ -100,12 +103,12 @@ export class LastPerKeyHistory extends History {
   }
 
   override add(buffer: Uint8Array, start: number, end: number, account: RetainedAccount, replaced?: Replaced): number {
-    this.reviewIndex();
+    this.reviewIndexes();
     const evicted = super.add(buffer, start, end, account, replaced);
     if (this.awaitsIndex) {
       // A table that has just become large enough holds little more than this batch.
-      const tags = this.ensureIndex();
-      while (tags?.buildUpTo(Number.POSITIVE_INFINITY) === false);
+      const tags = this.indexOf(TAG);
+      while (tags?.reaches(Number.POSITIVE_INFINITY) === false) tags.build();
     }
     return evicted;
   }
@@ -133,7 +136,7 @@ export class LastPerKeyHistory extends History {
     this.byKey.set(key, response);
     this.keyBytes +=
       nativeSize(message) + (before === undefined ? KEY_OVERHEAD + key.length : -nativeSize(before.message));
-    this.tags?.add(response);
+    if (this.indexes !== undefined) for (const index of this.indexes.values()) index.add(response);
     if (!response.isRemoval) this.values++;
     if (before?.isRemoval === false) this.values--;
     if (before !== undefined) this.drop(before);
@@ -199,62 +202,89 @@ export class LastPerKeyHistory extends History {
     return newest?.message;
   }
 
-  override read(after: number, resumes: boolean, keys?: readonly string[], tag?: string): ResponseReader {
+  override read(
+    after: number,
+    resumes: boolean,
+    keys?: readonly string[],
+    equalities?: readonly Equality[],
+  ): ResponseReader {
     if (keys === undefined || keys.length > Math.min(this.size, MAX_LOOKED_UP))
-      return this.readTag(after, resumes, tag) ?? super.read(after, resumes);
+      return this.readIndexed(after, resumes, equalities) ?? super.read(after, resumes);
     const found = keys.flatMap((key) => this.byKey.get(key) ?? []);
     const wanted = found.filter(({ sequence, isRemoval }) => sequence > after && (resumes || !isRemoval));
     return new ListReader(wanted.sort((one, other) => one.sequence - other.sequence));
   }
 
-  private readTag(after: number, readsRemovals: boolean, tag: string | undefined): ResponseReader | undefined {
-    if (tag === undefined) return undefined;
-    const tags = this.ensureIndex();
-    return tags && new TagReader(this, tags, tag, { after, until: this.newest!.sequence, readsRemovals });
+  private readIndexed(
+    after: number,
+    readsRemovals: boolean,
+    equalities: readonly Equality[] = [],
+  ): ResponseReader | undefined {
+    if (equalities.length === 0) return undefined;
+    if (this.size < MIN_INDEXED) {
+      this.awaitsIndex ||= equalities.some(({ field }) => field === TAG);
+      return undefined;
+    }
+    const isNew = ({ field }: Equality) => Number(this.indexes?.has(field.name) !== true);
+    const ordered = equalities.toSorted((one, other) => isNew(one) - isNew(other));
+    return new IndexReader(this, ordered, { after, until: this.newest!.sequence, readsRemovals });
   }
 
-  private ensureIndex(): TagIndex | undefined {
-    this.awaitsIndex = this.size < MIN_INDEXED;
-    if (this.awaitsIndex || this.account?.allowsIndexes !== true) return undefined;
-    this.tags ??= new TagIndex(this.firstAbove(0), () => this.reviewIndex());
+  /** Returns the index of a field, which is created if necessary, or undefined if the table cannot afford it. */
+  indexOf(field: Field): RowIndex | undefined {
+    if (this.size < MIN_INDEXED) return undefined;
+    if (field === TAG) this.awaitsIndex = false;
+    if (this.account?.allowsIndexes !== true) return undefined;
+    this.indexes ??= new Map();
+    const { indexes } = this;
+    const hasRoom = field === TAG || indexes.size - Number(indexes.has(TAG.name)) < MAX_INDEXES;
+    if (hasRoom && !indexes.has(field.name))
+      indexes.set(field.name, new RowIndex(field, this.firstAbove(0), () => this.reviewIndexes()));
     this.account.indexed.add(this);
-    return this.tags;
+    return indexes.get(field.name);
   }
 
-  /** Reports the size of the tag index, or drops it if it is unused. */
-  private reviewIndex(): void {
-    const { tags, account } = this;
-    if (tags === undefined || account === undefined) return;
-    if (tags.unusedFor > MAX_UNUSED_UPDATES * this.size) this.dropIndex();
-    else this.report(account, this.footprint);
+  /** Reports the size of the indexes, and drops the unused ones. */
+  private reviewIndexes(): void {
+    this.dropIndexes(MAX_UNUSED_UPDATES * this.size);
   }
 
-  dropIndex(): void {
-    if (this.tags === undefined) return;
-    this.tags.close();
-    this.tags = undefined;
-    this.account!.indexed.delete(this);
-    super.report(this.account!, this.footprint);
+  /** @param maxUnused Keeps the indexes that have been read within this many updates. */
+  dropIndexes(maxUnused = -1): void {
+    const { indexes, account } = this;
+    if (indexes === undefined || account === undefined) return;
+    for (const [name, index] of indexes) {
+      if (index.unusedFor <= maxUnused) continue;
+      index.close();
+      indexes.delete(name);
+    }
+    if (indexes.size === 0) {
+      this.indexes = undefined;
+      account.indexed.delete(this);
+    }
+    super.report(account, this.footprint);
   }
 
   protected override get footprint(): number {
-    return super.footprint + this.keyBytes + (this.tags?.bytes ?? 0);
+    let bytes = super.footprint + this.keyBytes;
+    if (this.indexes !== undefined) for (const index of this.indexes.values()) bytes += index.bytes;
+    return bytes;
   }
 
   override report(account: RetainedAccount, bytes: number): void {
-    if (bytes === 0) this.dropIndex();
+    if (bytes === 0) this.dropIndexes();
     super.report(account, bytes);
     this.account = bytes > 0 ? account : undefined;
   }
 
   override unlink(response: RetainedResponse): void {
-    this.tags?.remove(response);
+    if (this.indexes !== undefined) for (const index of this.indexes.values()) index.remove(response);
     super.unlink(response);
   }
 
   override release(reader: HistoryReader): void {
     super.release(reader);
-    this.reviewIndex();
+    this.reviewIndexes();
   }
 
   override find(key: string): RetainedResponse | undefined {
