@@ -1,7 +1,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { lengthCost } from './arithmetic.js';
 import { countNodes, FilterCompileError, UnavailableName } from './environment.js';
-import { binary, type Evaluate, type Frame, iterable, type Scope, unary } from './evaluate.js';
+import { binary, depthOf, type Evaluate, type Frame, iterable, type Scope, unary } from './evaluate.js';
 import { functions, methods, textTests } from './functions.js';
 import { Pattern } from './pattern.js';
 import { PatternError } from './pattern-parser.js';
@@ -40,7 +40,7 @@ export function compileMethod(node: Extract<ASTNode, { op: 'rcall' }>, scope: Sc
     if (test !== undefined) return textTest(compile(receiver, scope), compile(first!, scope), test);
   }
   if (first?.op === 'id' && second !== undefined) {
-    const inner = scope.length >= MAX_NESTED_MACROS ? undefined : [...scope, first.args];
+    const inner = depthOf(scope) >= MAX_NESTED_MACROS ? undefined : [...scope, first.args];
     const macro = third === undefined ? macros[name] : name === 'map' ? filterAndMap : undefined;
     if (macro !== undefined && Object.hasOwn(macros, name)) {
       if (inner === undefined)

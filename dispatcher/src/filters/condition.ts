@@ -2,7 +2,7 @@ import type { ASTNode } from '@marcbachmann/cel-js';
 import { TrunklineError } from '@trunkline/proto';
 import { compile } from './compile.js';
 import { children, FilterCompileError, parseFilter, UnavailableName } from './environment.js';
-import { type Evaluate, Frame } from './evaluate.js';
+import { END_OF_VALUES, type Evaluate, Frame } from './evaluate.js';
 import { DEFAULT_MAX_FILTER_LENGTH } from './filter.js';
 import { FilterSource } from './source.js';
 import { checkTypes, type TypeKind } from './types.js';
@@ -40,7 +40,7 @@ export class Condition {
       const root = parseFilter(source.text);
       checkTypes(root, types);
       this.names = namesIn(root).filter((name) => Object.hasOwn(types, name));
-      this.evaluate = compile(root, this.names);
+      this.evaluate = compile(root, [...this.names, END_OF_VALUES]);
     } catch (error) {
       if (!(error instanceof FilterCompileError)) throw error;
       const known = error instanceof UnavailableName ? `; available names: ${Object.keys(types).join(', ')}` : '';

@@ -64,6 +64,12 @@ export type Evaluate = (frame: Frame) => Value;
  */
 export type Scope = readonly string[];
 
+/** Ends the named values of a condition, which precede the loop variables in its scope. No variable has this name. */
+export const END_OF_VALUES = '';
+
+/** Returns the number of enclosing macros. */
+export const depthOf = (scope: Scope): number => scope.length - 1 - scope.indexOf(END_OF_VALUES);
+
 export function unary(operand: Evaluate, apply: (value: Value, frame: Frame) => Value): Evaluate {
   return (frame) => {
     const value = operand(frame);
