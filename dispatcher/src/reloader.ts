@@ -280,6 +280,8 @@ export class Reloader implements ConfigurationState {
     authenticator.reload(configuration);
     // Only now, so that a provider that has lost its access cannot fill the streams again.
     registry.dropRetainedOf(replaced);
+    // Only now is it known whether another node protects a service that this file opens.
+    registry.gates.retryParked();
     // The facts that an edge receives depend on its new role.
     core.bulkTasks.after(() => relays.announce());
     core.memory.setLimit(configuration.memoryLimit);

@@ -4,7 +4,8 @@
 //    while an invalidation awaits its run.
 // 2. The subscriptions that have passed are cut off when the decision changes, before the next response of any stream,
 //    or when an invalidation has awaited its run for too long.
-// 3. The gate keeps the decision's stream open while it has requests or subscriptions, and then lets it linger.
+// 3. A command that has passed starts only while a request would pass.
+// 4. The gate keeps the decision's stream open while it has requests or subscriptions, and then lets it linger.
 import { Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
 import type { Peer } from '../../peers/peer.js';
 import type { Ending } from '../../providers/upstream.js';
@@ -13,6 +14,7 @@ import { pause, revocationOf, revoke } from '../delivery/announcements.js';
 import type { StreamMember } from '../delivery/member.js';
 import { UNCERTAIN_DECISION_INTERVAL } from '../queries/freshness.js';
 import type { Stream } from '../stream.js';
+import type { Deadlines } from './deadlines.js';
 import { type Decision, decisionOf } from './decision.js';
 import type { Parked } from './parked.js';
 import { noteDecision, noteRefusal } from './refusals.js';
@@ -27,7 +29,7 @@ const LINGER = 30_000;
  * How long open subscriptions continue after an invalidation that no run has confirmed, in ms.
  * @limit Wait for an invalidated authorizer | {ms} | Its open subscriptions pause.
  */
-const GRACE = 2000;
+export const GRACE = 2000;
 /** Interval for checking whether the backlogs of ended subscriptions have been sent, in ms. */
 const SWEEP = 1000;
 
@@ -35,6 +37,7 @@ const SWEEP = 1000;
 export interface GateOwner {
   readonly all: Set<Gate>;
   readonly byMember: WeakMap<StreamMember, Gate>;
+  readonly deadlines: Deadlines;
 }
 
 const hasBacklog = ({ newestEntry, peer }: StreamMember) => newestEntry !== undefined && peer.session.state === 'open';
@@ -56,6 +59,7 @@ export class Gate implements TimerOwner {
     private readonly usage: Peer['streams'],
   ) {
     owner.all.add(this);
+    owner.deadlines.watch(stream);
     const state = stream.ensureState();
     state.gate = this;
     state.onFreshness = () => this.review();
@@ -72,6 +76,10 @@ export class Gate implements TimerOwner {
     return this.stream.freshness?.isOutdated ? 'undecided' : decisionOf(this.stream);
   }
 
+  get isOpen(): boolean {
+    return this.confirmedDecision === 'allowed' && !this.owner.deadlines.wasSuspended;
+  }
+
   /** Time until the open subscriptions pause because of an invalidation, in ms. */
   private get graceLeft(): number {
     const { freshness, core } = this.stream;
@@ -83,6 +91,8 @@ export class Gate implements TimerOwner {
   /** Explains why requests wait. */
   get obstacle(): { readonly code: 'NOT_PROVIDED' | 'TIMEOUT'; readonly message: string } {
     const { stream, authorizer } = this;
+    if (stream.source?.isBackingOff)
+      return { code: 'TIMEOUT', message: `${authorizer} has failed and is being retried` };
     if (!stream.served) return { code: 'NOT_PROVIDED', message: `${authorizer} has no provider` };
     return {
       code: 'TIMEOUT',
@@ -119,6 +129,8 @@ export class Gate implements TimerOwner {
   add(member: StreamMember): void {
     this.members.add(member);
     this.owner.byMember.set(member, this);
+    // A command does not start while its caller is disconnected.
+    if (member.lane.stream.command?.isWaiting) this.reviewSoon();
   }
 
   left(member: StreamMember): void {
@@ -157,6 +169,15 @@ export class Gate implements TimerOwner {
     if (refusal !== undefined) this.revokeAll(refusal);
     else if (this.graceLeft <= 0) this.pauseAll('withRuns');
     else if (decision === 'undecided') this.pauseAll('withoutRuns');
+    const { isOpen } = this;
+    for (const { lane } of this.members)
+      if (isOpen) lane.stream.command?.resume();
+      else lane.stream.command?.withhold();
+  }
+
+  /** Ends the grace period of an outdated decision early. */
+  expire(): void {
+    this.pauseAll('withRuns');
   }
 
   private revokeAll(refusal: Ending): void {
@@ -208,8 +229,12 @@ export class Gate implements TimerOwner {
     const { stream, grace, graceLeft, parked } = this;
     const { timers } = stream.core.context;
     timers.stop(grace);
+    this.owner.deadlines.endGrace(this);
     if (stream.isClosed || !stream.freshness?.isOutdated) return;
-    if (graceLeft > 0 && this.members.size > 0) timers.start(grace, Math.ceil(graceLeft));
+    if (graceLeft > 0 && this.members.size > 0) {
+      timers.start(grace, Math.ceil(graceLeft));
+      this.owner.deadlines.beginGrace(this, stream.core.now() + graceLeft);
+    }
     if (parked.size > 0)
       stream.freshness.wait('gate', { isWanted: () => parked.size > 0, done: () => this.reviewSoon() });
   }
@@ -237,6 +262,7 @@ export class Gate implements TimerOwner {
   private release(): void {
     const { stream } = this;
     if (!this.owner.all.delete(this)) return;
+    this.owner.deadlines.endGrace(this);
     const state = stream.ensureState();
     state.gate = undefined;
     state.onFreshness = undefined;

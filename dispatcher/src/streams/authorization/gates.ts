@@ -1,6 +1,7 @@
 import { decodeParams, keyBytes, TrunklineError } from '@trunkline/proto/internal';
 import { NODE } from '../../access/access.js';
 import { userOf } from '../../access/user-name.js';
+import type { Core } from '../../core/core.js';
 import { asDictionary, sameValue } from '../../options/json.js';
 import { addUser } from '../../params/per-user.js';
 import { keyOf } from '../../params/rule.js';
@@ -11,6 +12,7 @@ import type { StreamMember } from '../delivery/member.js';
 import { checkMemoryFor } from '../memory-shortage.js';
 import type { Service } from '../services.js';
 import type { Stream } from '../stream.js';
+import { Deadlines } from './deadlines.js';
 import { decisionOf } from './decision.js';
 import { Gate, type GateOwner } from './gate.js';
 
@@ -18,6 +20,7 @@ interface Streams {
   service(code: number): Service | undefined;
   find(code: number, params: string): Stream | undefined;
   open(service: Service, code: number, params: string): Stream;
+  streamsOf(code: number): Iterable<Stream>;
   streamsIn(codes: readonly number[], ranges: readonly CodeRange[]): Iterable<Stream>;
 }
 
@@ -32,7 +35,14 @@ export class Gates implements GateOwner {
   readonly byMember = new WeakMap<StreamMember, Gate>();
   disputes: readonly Dispute[] = [];
 
-  constructor(private readonly streams: Streams) {}
+  readonly deadlines: Deadlines;
+
+  constructor(
+    core: Core,
+    private readonly streams: Streams,
+  ) {
+    this.deadlines = new Deadlines(core, streams);
+  }
 
   /** Returns the gate that a subscription has passed. */
   of(member: StreamMember): Gate | undefined {
@@ -46,6 +56,7 @@ export class Gates implements GateOwner {
    */
   gateFor(peer: Peer, { definition }: Service, params: string): Gate {
     const { code, scope } = definition.authorize!;
+    this.deadlines.enforce();
     const authorizer = this.streams.service(code);
     if (authorizer?.definition.perUser !== true)
       throw new TrunklineError('REFUSED', `service ${definition.name} has no authorizer with the code ${code}`);
@@ -60,6 +71,12 @@ export class Gates implements GateOwner {
     if (authorizer.placement?.isHere(code, key) !== false) authorizer.totals.opened++;
     gate.stream.assign();
     return gate;
+  }
+
+  /** Returns the gate of a command's callers, who are all the same user. */
+  ofCommand({ lanes }: Stream): Gate | undefined {
+    const [caller] = lanes.flatMap(({ members }) => members).filter(({ counter }) => counter?.disconnected !== true);
+    return caller && this.of(caller);
   }
 
   /** Returns the error for a code that this node must not serve to its clients. */

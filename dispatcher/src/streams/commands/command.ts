@@ -118,6 +118,12 @@ export class Command implements UpstreamCommand, TimerOwner {
     return this.state === 'held' || this.state === 'following';
   }
 
+  /** Whether the command waits, and its authorizer does not currently allow its caller. */
+  get awaitsAuthorizer(): boolean {
+    const { protection, owner } = this.stream.service;
+    return protection !== undefined && this.state === 'waiting' && owner.gates.ofCommand(this.stream)?.isOpen !== true;
+  }
+
   /** False if the command can only look for the outcome of its key. A reload can change that while it waits. */
   get mayStart(): boolean {
     return !this.isRerun || (this.stream.service.definition.idempotent === true && !isUnaccounted(this.attempt));
@@ -187,6 +193,16 @@ export class Command implements UpstreamCommand, TimerOwner {
     this.assign();
   }
 
+  /** Takes a waiting command out of its provider's queue, until `resume`. */
+  withhold(): void {
+    const { firstUpstream } = this.stream;
+    if (this.state === 'waiting' && firstUpstream !== undefined) this.stream.leaveUpstream(firstUpstream, false);
+  }
+
+  resume(): void {
+    if (this.state === 'waiting' && !this.stream.served) this.assign();
+  }
+
   /** Ends the command with the outcome of the one that it follows. */
   replay(outcome: Pick<Outcome, 'result' | 'ending'>): void {
     this.state = 'replayed';
@@ -201,7 +217,7 @@ export class Command implements UpstreamCommand, TimerOwner {
   }
 
   start(): boolean {
-    if (this.state !== 'waiting' || !this.mayStart) return false;
+    if (this.state !== 'waiting' || !this.mayStart || this.awaitsAuthorizer) return false;
     this.state = 'started';
     this.stopWaiting();
     return true;
@@ -233,6 +249,10 @@ export class Command implements UpstreamCommand, TimerOwner {
     if (this.isHeld) {
       const message = `${start}: NATS has not stored its key, or that of an earlier command`;
       return { code: 'DISCONNECTED', message, retryable: true };
+    }
+    if (this.awaitsAuthorizer) {
+      const cause = service.owner.gates.ofCommand(this.stream)?.obstacle.message ?? 'its caller has disconnected';
+      return { code: 'NOT_PROVIDED', message: `${start}: ${cause}`, retryable: true };
     }
     if (upstream === undefined) {
       const cause = service.owner.placement === undefined ? '' : `: ${NOT_FORWARDED}`;

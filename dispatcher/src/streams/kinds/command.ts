@@ -17,7 +17,7 @@ export const command: StreamKind = {
   assign(stream, without) {
     if (stream.isClosed || stream.served) return;
     if (stream.command === undefined || stream.service.definition.kind !== 'command') stream.end(OTHER_KIND);
-    else if (stream.command.isHeld) return;
+    else if (stream.command.isHeld || stream.command.awaitsAuthorizer) return;
     else if (stream.command.isWaiting) call.assign(stream, without);
     else stream.end(unknownOutcome('its provider has disconnected or withdrawn before the answer'));
   },

@@ -103,6 +103,8 @@ export class Freshness implements TimerOwner {
 
   /** Whether a reader that arrives now must `wait`. Where an invalidation may be missing, this assumes one. */
   mustWait(): boolean {
+    const { definition, owner } = this.stream.service;
+    if (definition.isAuthorizer) owner.gates.deadlines.enforce();
     if (this.isRelayed) {
       // An edge serves what it has during an outage, and its readers know that it is stale.
       if (this.stream.status !== 'live' || !this.hasUpstream) return false;

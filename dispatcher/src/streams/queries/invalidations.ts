@@ -166,7 +166,7 @@ export class Invalidations implements TimerOwner {
   }
 }
 
-function outdateStream(stream: Stream, id: number): void {
+export function outdateStream(stream: Stream, id: number): void {
   if (stream.freshness !== undefined) stream.freshness.outdate(id);
   else if (stream.service.definition.isAuthorizer) decideAgain(stream);
   else outdate(stream);

@@ -124,9 +124,19 @@ export class Desk {
     return this.server.reload(configure(list, { access }));
   }
 
+  reloadOne(node: 'owner' | 'dispatcher', list: object[]): void {
+    const dispatcher = this.server[node];
+    dispatcher.reload({ ...dispatcher.configuration, services: configure(list, { access }).services }, noHandlers);
+  }
+
   /** Waits for `ms` on the virtual clock, which something else advances. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.server.runtime.timers.start(new Timer({ onTimer: () => resolve() }), ms));
+  }
+
+  /** Lets time pass without any timer, as for a stopped process. */
+  suspend(ms: number): void {
+    this.server.runtime.time += ms;
   }
 
   advance(ms = 100): Promise<void> {

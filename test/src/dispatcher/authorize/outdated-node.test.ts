@@ -1,16 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { push } from '@trunkline/publisher/core';
-import { configure, noHandlers } from '../../support/memory-dispatcher.js';
 import { record } from '../../support/memory-system.js';
-import { access, authorizer, type Desk, INBOX, NEWS, places, RED, services, unprotected } from './desk.js';
+import { authorizer, INBOX, NEWS, places, RED, REPORT, services, unprotected } from './desk.js';
 
 const [, [, start]] = places;
-
-function reloadOne(desk: Desk, node: 'owner' | 'dispatcher', list: object[]): void {
-  const dispatcher = desk.server[node];
-  dispatcher.reload({ ...dispatcher.configuration, services: configure(list, { access }).services }, noHandlers);
-}
 
 const messagesIn = (lines: string[]) => lines.filter((line) => !/^(end|error|live|stale|disconnected)/.test(line));
 
@@ -29,7 +23,7 @@ for (const [what, outdated] of [
       const before = open();
       await desk.advance();
       assert.deepEqual(before, [['live'], ['live']]);
-      reloadOne(desk, current, services);
+      desk.reloadOne(current, services);
       await desk.advance();
       const after = open();
       await desk.advance(5000);
@@ -49,7 +43,7 @@ test("an owner refuses a node's request without the declaration, before that nod
   const desk = await start();
   desk.serveData();
   desk.server.dispatcher.registry.gates.setDisputes = () => {};
-  reloadOne(desk, 'dispatcher', [authorizer, ...unprotected]);
+  desk.reloadOne('dispatcher', [authorizer, ...unprotected]);
   const lines = record(desk.client('eve').subscribe(NEWS, RED));
   await desk.advance(5000);
   await desk.write('secret');
@@ -57,15 +51,26 @@ test("an owner refuses a node's request without the declaration, before that nod
   assert.ok(desk.server.owner.registry.service(NEWS)!.totals.refused > 0);
 });
 
+test('a reload with an outdated file does not admit the requests that wait for the authorizer', async () => {
+  const desk = await start();
+  desk.serveData();
+  const answer = desk.client('eve').request(REPORT, RED);
+  assert.equal(await desk.outcome(answer), 'waiting');
+  const { totals } = desk.server.dispatcher.registry.service(REPORT)!;
+  desk.reloadOne('dispatcher', [authorizer, ...unprotected]);
+  assert.deepEqual([totals.refused, totals.opened + totals.shared], [1, 0]);
+  assert.equal(await desk.outcome(answer), 'NOT_PROVIDED');
+});
+
 test('a node without the authorizer stays closed after the other node has left, until it is reloaded', async () => {
   const desk = await start([authorizer, ...unprotected]);
-  reloadOne(desk, 'owner', services);
+  desk.reloadOne('owner', services);
   await desk.advance();
   const { gates } = desk.server.dispatcher.registry;
   const stopped = desk.server.owner.stop();
   await desk.advance(60_000);
   await stopped;
   assert.match(gates.refusalOf(NEWS)!.message, /differs at node owner/);
-  reloadOne(desk, 'dispatcher', [authorizer, ...unprotected]);
+  desk.reloadOne('dispatcher', [authorizer, ...unprotected]);
   assert.equal(gates.refusalOf(NEWS), undefined);
 });

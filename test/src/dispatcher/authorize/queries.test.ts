@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { command } from '@trunkline/subscriber/core';
 import { record } from '../../support/memory-system.js';
-import { COUNT, MEMBER, NEWS, places, RED, REPLY, REPORT } from './desk.js';
+import { COUNT, MEMBER, NEWS, places, RED, REPLY, REPORT, services } from './desk.js';
 
 const BOB = { user: 'token:bob', team: 'red' };
 
@@ -118,6 +118,107 @@ for (const [where, start] of places) {
     assert.deepEqual([await desk.outcome(call), await desk.outcome(waiting)], ['waiting', 'NOT_PROVIDED']);
     await finish();
     assert.equal(await desk.outcome(call), 'FORBIDDEN');
+  });
+
+  for (const isMember of [false, true])
+    test(`a waiting command ${isMember ? 'starts only after' : 'does not start before'} the run of an invalidation, ${where}`, async () => {
+      const { desk, bob, invalidate, runs, finish } = await serving();
+      const waiting = ['a', 'b'].map((execution) => command(bob, REPLY, { ...RED, execution }));
+      for (const each of waiting) assert.equal(await desk.outcome(each), 'waiting');
+      runs.isHeld = true;
+      await invalidate(isMember);
+      let started = '';
+      desk.provider(true).provideCall(REPLY, ({ execution }) => (started += execution));
+      await desk.advance(1000);
+      assert.equal(started, '');
+      await finish();
+      assert.deepEqual([await desk.outcome(waiting[1]!), started], isMember ? ['ab', 'ab'] : ['FORBIDDEN', '']);
+    });
+
+  test(`a command in the queue of a busy provider does not start after a removal, ${where}`, async () => {
+    const { desk, bob, invalidate, runs, finish } = await serving();
+    await desk.reload(services.map((each) => (each.code === REPLY ? { ...each, concurrency: 1 } : each)));
+    const { promise, resolve } = Promise.withResolvers<string>();
+    let starts = 0;
+    desk.provider(true).provideCall(REPLY, () => (++starts === 1 ? promise : 'second'));
+    await desk.advance();
+    const [first, second] = [command(bob, REPLY, RED), command(bob, REPLY, RED)];
+    assert.deepEqual([await desk.outcome(second), starts], ['waiting', 1]);
+    runs.isHeld = true;
+    await invalidate(false);
+    resolve('first');
+    assert.deepEqual([await desk.outcome(first, 1000), starts], ['first', 1]);
+    await finish();
+    assert.deepEqual([await desk.outcome(second), starts], ['FORBIDDEN', 1]);
+  });
+
+  test(`a dispatcher that was suspended delivers nothing on an old decision, ${where}`, async () => {
+    const { desk, bob, lines, runs, finish } = await serving();
+    const adas = record(desk.client('ada').subscribe(NEWS, RED));
+    await desk.advance();
+    runs.isHeld = true;
+    desk.members.delete('bob red');
+    // The invalidation is still in a socket, and input precedes the timers.
+    desk.suspend(3000);
+    await desk.write('late');
+    const answer = bob.request(REPORT, RED);
+    assert.deepEqual([lines, await desk.outcome(answer)], [['live', 'disconnected'], 'waiting']);
+    runs.isHeld = false;
+    while (runs.held.length > 0) await finish();
+    assert.deepEqual([lines.at(-1), lines.includes('late')], ['end FORBIDDEN', false]);
+    assert.equal(await desk.outcome(answer), 'FORBIDDEN');
+    assert.deepEqual(adas, ['live', 'disconnected', 'live', 'late']);
+  });
+
+  test(`a dispatcher that was suspended admits nobody on an unused yes, ${where}`, async () => {
+    const { desk } = await serving();
+    const ada = desk.client('ada');
+    assert.equal(await desk.outcome(ada.request(REPORT, RED), 1000), 'report 1');
+    desk.members.delete('ada red');
+    desk.suspend(3000);
+    assert.equal(await desk.outcome(ada.request(REPORT, RED)), 'FORBIDDEN');
+  });
+
+  test(`a short suspension does not prolong the 2 seconds, and by itself repeats no decision, ${where}`, async () => {
+    const { desk, lines, invalidate, runs } = await serving();
+    desk.suspend(1500);
+    await desk.write('one');
+    assert.equal(runs.count, 1);
+    runs.isHeld = true;
+    await invalidate(false);
+    await desk.advance(1900);
+    desk.suspend(500);
+    await desk.write('late');
+    assert.deepEqual(lines, ['live', 'one', 'disconnected']);
+  });
+
+  test(`the safety reruns of a slow authorizer keep their interval, ${where}`, async () => {
+    const desk = await start();
+    desk.serveData();
+    desk.provider().provideQuery(MEMBER, ({ params }) => desk.sleep(1000).then(() => desk.isMember(params)));
+    const bob = desk.client('bob');
+    const pages = Array.from({ length: 200 }, (_, team) => {
+      desk.members.add(`bob ${team}`);
+      return record(bob.subscribe(NEWS, { params: { team: `${team}` } }));
+    });
+    await desk.advance(5000);
+    desk.members.clear();
+    await desk.advance(31_000);
+    assert.equal(pages.filter((lines) => lines.join() === 'live,end FORBIDDEN').length, 200);
+  });
+
+  test(`a request is told that its authorizer throws, ${where}`, async () => {
+    const desk = await start();
+    desk.serveData();
+    const decider = desk.provider();
+    decider.on('error', () => {});
+    decider.provideQuery(MEMBER, () => Promise.reject(new Error('the password is wrong')));
+    const failure = command(desk.client('bob'), REPLY, RED).then(String, String);
+    await desk.advance(20_000);
+    assert.match(
+      await failure,
+      /will not run: the authorizer member (has failed and is being retried|is unavailable)$/,
+    );
   });
 
   test(`a safety rerun that takes long pauses nobody, and finds an unannounced removal, ${where}`, async () => {

@@ -1,8 +1,22 @@
-// Adds and removes members at random while backends freeze and restart, connections break and readers stall.
+// Adds and removes members at random while backends freeze and restart, connections break, readers stall, timers are late
+// and a node has an outdated file.
 import assert from 'node:assert/strict';
+import { encodeParams, payload, singleMessage, Type } from '@trunkline/proto/internal';
 import type { Provider } from '@trunkline/publisher/core';
 import { type Client, command, type Table } from '@trunkline/subscriber/core';
-import { type Desk, MEMBER, NEWS, places, REPLY, REPORT, TICKETS } from '../../dispatcher/authorize/desk.js';
+import { checkHead } from '../../../../dispatcher/dist/http/clients/head.js';
+import {
+  authorizer,
+  type Desk,
+  MEMBER,
+  NEWS,
+  places,
+  REPLY,
+  REPORT,
+  services,
+  TICKETS,
+  unprotected,
+} from '../../dispatcher/authorize/desk.js';
 import { ADDRESS } from '../../support/memory-dispatcher.js';
 import { type MemoryLink, SeededRandom } from '../../support/memory-link.js';
 
@@ -22,8 +36,10 @@ interface Seat {
   table: Table<{ at: number }> | undefined;
 }
 
+const noCounts = () => ({ rows: 0, answers: 0, heads: 0, refusals: 0, frozenRemovals: 0, outdatedFiles: 0 });
+
 class TeamsSimulation {
-  readonly counts = { rows: 0, answers: 0, refusals: 0, frozenRemovals: 0 };
+  readonly counts = noCounts();
   private readonly violations: string[] = [];
   private readonly seats: Seat[] = [];
   private readonly tickets = new Map<string, Map<number, { id: number; at: number }>>(
@@ -34,6 +50,8 @@ class TeamsSimulation {
   private decider: Provider;
   /** Set while the authorizer's queries hang, after they have read their answer. */
   private freeze: PromiseWithResolvers<void> | undefined = undefined;
+  /** The node whose file lacks `authorize`. */
+  private outdated: 'owner' | 'dispatcher' | undefined = undefined;
 
   constructor(
     private readonly desk: Desk,
@@ -166,23 +184,58 @@ class TeamsSimulation {
     answer.then(this.begin(seat, what), () => this.counts.refusals++);
   }
 
+  /** Like the HTTP server, this gives each HEAD a session of its own. */
+  private async head(seat: Seat): Promise<void> {
+    const { server } = this.desk;
+    const { session } = await server.peer({}, seat.user);
+    const peer = server.sessions.at(-1)!;
+    const request = payload.request.encode({ request: 1, params: encodeParams({ team: seat.team }) });
+    const succeeded = this.begin(seat, 'an answer to HEAD');
+    const answer = (error?: Error) => {
+      session.close('CLOSED', '');
+      if (error !== undefined) return;
+      this.counts.heads++;
+      succeeded();
+    };
+    const message = singleMessage({ type: Type.REQUEST, code: NEWS }, request);
+    checkHead(server.dispatcher as never, { peer, code: NEWS, message, answer });
+  }
+
+  private repairFile(): void {
+    if (this.outdated !== undefined) this.desk.reloadOne(this.outdated, services);
+    this.outdated = undefined;
+  }
+
+  /** On one dispatcher, such a file would be the operator's decision. */
+  private outdateFile(): void {
+    const { owner, dispatcher } = this.desk.server;
+    if (owner === dispatcher || this.outdated !== undefined) return;
+    this.outdated = this.pick(['owner', 'dispatcher'] as const);
+    this.desk.reloadOne(this.outdated, [authorizer, ...unprotected]);
+    this.counts.outdatedFiles++;
+    void this.desk.sleep(this.pick([50, 3000])).then(() => this.repairFile());
+  }
+
   private thaw(): void {
     this.freeze?.resolve();
     this.freeze = undefined;
   }
 
-  private step(): void {
+  private async step(): Promise<void> {
     const seat = this.pick(this.seats);
     const { client, team } = seat;
     const params = { team };
-    this.pick([
+    await this.pick([
       () => this.change(seat),
       () => this.change(seat),
       () => this.openTable(seat),
       () => this.subscribe(seat),
       () => this.call(seat, 'a cached answer', client.request(REPORT, { params })),
       () => this.call(seat, 'a kept outcome', command(client, REPLY, { params, execution: team })),
+      () => this.head(seat),
       this.pick([
+        () => this.outdateFile(),
+        () => this.desk.suspend(this.pick([500, 2500])),
         () => (client.connection.session?.link as MemoryLink | undefined)?.cut(),
         () => {
           if (this.freeze !== undefined) return this.thaw();
@@ -205,7 +258,7 @@ class TeamsSimulation {
 
   async run(steps: number): Promise<void> {
     for (let step = 0; step < steps; step++) {
-      this.step();
+      await this.step();
       await this.desk.advance(this.pick([0, 1, 20, 200, 900]));
       this.desk.server.network.restore(ADDRESS);
       assert.deepEqual(this.violations, []);
@@ -229,7 +282,7 @@ class TeamsSimulation {
 
 /** Runs each seed on one dispatcher and in a cluster, and checks that the runs have had something to find. */
 export async function assertSeedsPass(seeds: number, steps: number): Promise<void> {
-  const total = { rows: 0, answers: 0, refusals: 0, frozenRemovals: 0 };
+  const total = noCounts();
   for (let seed = 1; seed <= seeds; seed++) {
     for (const [where, start] of places) {
       const simulation = new TeamsSimulation(await start(), new SeededRandom(seed));
