@@ -188,7 +188,8 @@ const GAPS: readonly Allowance[] = [
   },
   {
     ...GAP,
-    during: /^(replicated|fixed-home): (upgrade|rolling restart|restart (home|node)|add and remove a node)$/,
+    during:
+      /^(replicated|fixed-home): (upgrade|rolling restart|restart (home|node)|outdated node|add and remove a node)$/,
     page: 'cluster.md',
     sentence: 'hands its streams to the other nodes. Subscribers of those streams get a gap.',
   },

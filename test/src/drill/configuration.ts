@@ -12,19 +12,28 @@ export const MEMORY_LIMIT_MIB = 256;
 
 type IpOf = (machine: string) => string;
 
+interface Edition {
+  /** The number of reloads. */
+  readonly revision: number;
+  /** Whether the file lacks every `authorize`. */
+  readonly isOutdated: boolean;
+}
+
+const isProtected = ({ authorize, perUser }: Record<string, unknown>) => authorize !== undefined || perUser === true;
+
 const natsUrl = (host: string): string => withLogin(`nats://${host}:4222`);
 
 /**
  * Returns a dispatcher's file. Its timings are the defaults, except for the shutdown of nodes, which follows `deploy/cluster`.
- * @param revision The number of reloads.
  */
 export function dispatcherFile(
   name: string,
-  { areas, home, hasPlatform }: Deployment,
+  { areas, only, home, hasPlatform }: Deployment,
   ip: IpOf,
-  revision: number,
+  { revision, isOutdated }: Edition,
 ): string {
-  const services = workloadsOf(areas).flatMap((each) => each.services(ip('plant'), revision));
+  const current = workloadsOf(areas, only).flatMap((each) => each.services(ip('plant'), revision));
+  const services: typeof current = isOutdated ? current.map((each) => ({ ...each, authorize: undefined })) : current;
   const address = (machine: string) => `tcp://${ip(machine)}:${PORTS.sdk}`;
   const relays = CENTRALS.map((central) => ({ address: address(central), kind: 'dispatcher', token: TOKEN }));
   const relayable = services.filter(({ serves }) => serves !== 'commands');
@@ -37,6 +46,7 @@ export function dispatcherFile(
   // Only the edge can move a stream to a provider at the other central dispatcher.
   const range = [{ code: '1000-1999', providers: relays, keep: 'last', linger: '30s', failoverAfter: '1s' }];
   const atEdge = { edge: relayed, [RANGE_EDGE]: range }[name];
+  const entries: Record<string, unknown>[] = [...(atEdge ?? services), { code: 2000 + revision }];
   const nats = NATS_SERVERS.map((server) => natsUrl(ip(server)));
   const routes = hasPlatform
     ? { address: `tcp://${dnsName(name)}:${PORTS.sdk}`, nats: [natsUrl(dnsName(NATS_FRONTEND))], replicas: 3 }
@@ -62,7 +72,13 @@ export function dispatcherFile(
     },
     // Each revision changes every live service and a role, and replaces a service.
     defaults: { limits: { maxStreams: 10_000 + revision } },
-    services: [...(atEdge ?? services), { code: 2000 + revision }],
+    services: entries,
+    // With an authorizer in the file, every other service must be declared public.
+    ...(entries.some(isProtected) && {
+      acknowledge: entries
+        .filter((each) => !isProtected(each))
+        .map(({ code, name = `${code}` }) => ({ finding: 'any-user', service: name })),
+    }),
     ...(atEdge === undefined && {
       sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream')) },
     }),

@@ -11,6 +11,8 @@ export type Target = string;
 export interface Deployment {
   readonly dispatchers: readonly string[];
   readonly areas: readonly Area[];
+  /** Leaves out the workloads of the other areas, except those that the events need. */
+  readonly only?: Area;
   /** The value of `cluster.home`, if the dispatchers form a cluster. */
   readonly home?: string | readonly string[];
   /** Whether the machines have DNS names, and HTTP and NATS are behind load balancers. */
@@ -69,7 +71,8 @@ export const DEPLOYMENTS: Readonly<Record<string, Deployment>> = {
   },
   relay: {
     dispatchers: [...CENTRALS, 'edge', RANGE_EDGE],
-    areas: AREAS.filter((area) => !area.startsWith('queues')),
+    // An edge has no queues, and cannot authorize.
+    areas: AREAS.filter((area) => !area.startsWith('queues') && area !== 'teams'),
     targets: { ...TARGETS, edge: AREAS, central1: ['push'], central2: [] },
     // The providers stay with a central dispatcher that only the edge has lost.
     links: [

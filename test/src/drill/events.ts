@@ -104,7 +104,10 @@ function processEvents(stage: Stage, target: Target, stopped: readonly Area[]): 
   const freeze = async () => {
     const [machine = ''] = await machinesOf(target, stage);
     system.signal(machine, 'SIGSTOP');
+    const isDispatcher = system.deployment.dispatchers.includes(machine);
+    if (isDispatcher) system.record({ type: 'frozen', workload: 'drill', id: machine });
     await hold(SILENCE_MS, stopped);
+    if (isDispatcher) system.record({ type: 'thawed', workload: 'drill', id: machine });
     system.signal(machine, 'SIGCONT');
   };
   return [
@@ -224,6 +227,19 @@ async function scale({ system, hold }: Stage): Promise<void> {
   await system.stop(SPARE_NODE);
 }
 
+/** A node gets a file without `authorize` by a reload, and restarts with it. A further reload repairs it. */
+async function outdateNode(stage: Stage): Promise<void> {
+  const { system, hold } = stage;
+  const [node = ''] = await machinesOf('node', stage);
+  system.outdated = node;
+  await system.reloadOne(node);
+  await hold(DOWNTIME_MS, ['teams']);
+  await roll(system, [node]);
+  await hold(DOWNTIME_MS, ['teams']);
+  system.outdated = undefined;
+  await system.reloadOne(node);
+}
+
 async function overload(stage: Stage): Promise<void> {
   const [remote = ''] = await machinesOf('node', stage);
   await overloadThinLink(stage, remote, await homeOf(stage.system));
@@ -244,6 +260,7 @@ export function eventsOf(stage: Stage): DrillEvent[] {
       ? [{ name: 'rolling restart', isGraceful: true, run: () => roll(system, dispatchers) }]
       : []),
     ...(home ? [{ name: 'add and remove a node', isGraceful: true, run: () => scale(stage) }] : []),
+    ...(home ? [{ name: 'outdated node', isGraceful: false, run: () => outdateNode(stage) }] : []),
     { name: 'broken handler', isGraceful: false, run: () => breakProviders(system, TOGGLE_HANDLER) },
     ...(areas.includes('queues') ? [{ name: 'worker outage', isGraceful: false, run: () => stopWorkers(stage) }] : []),
     { name: 'frozen feed', isGraceful: false, run: () => breakProviders(system, TOGGLE_FEED) },

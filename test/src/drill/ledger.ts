@@ -69,6 +69,16 @@ export type Fact = { readonly workload: string; readonly id: string } & (
   | { readonly type: 'enqueued' | 'running'; readonly key: string; readonly n: number }
   // The dispatcher has accepted the outcome of a run that ended at `endedAt`, so the run had kept its timeout and session.
   | { readonly type: 'settled'; readonly key: string; readonly n: number; readonly endedAt: number }
+  // A user is about to be added to a team.
+  | { readonly type: 'admitted' }
+  // `invalidate` has returned for a removal.
+  | { readonly type: 'removed'; readonly isConfirmed: boolean }
+  // A row or an event of a team has reached a user.
+  | { readonly type: 'shown'; readonly what: string; readonly writtenAt: number }
+  // A user's request for a team has succeeded, or has failed with FORBIDDEN.
+  | { readonly type: 'granted' | 'refused'; readonly what: string; readonly askedAt: number }
+  // A dispatcher has been stopped by a signal, or is about to continue.
+  | { readonly type: 'frozen' | 'thawed' }
   | { readonly type: 'sampled'; readonly time: number; readonly freshMs: number }
   | { readonly type: 'confirmed'; readonly dueMs: number }
   | { readonly type: 'subscribed'; readonly request: string }

@@ -10,13 +10,14 @@ import { requires } from '../support/requirements.js';
 import { DEPLOYMENTS, type Deployment } from './deployments.js';
 import { Drill } from './drill.js';
 import { eventsOf, SDK_UPGRADES, UPGRADE } from './events.js';
-import { commandTotals, figures, orderTotals, overloadTotals, verdict } from './report.js';
+import { commandTotals, figures, orderTotals, overloadTotals, teamTotals, verdict } from './report.js';
 import { PLATFORM_REQUIREMENTS, REQUIREMENTS, System } from './system.js';
 
 const { values } = parseArgs({
   options: {
     deployment: { type: 'string' },
     event: { type: 'string', default: '' },
+    area: { type: 'string' },
     seed: { type: 'string', default: '1' },
     checkout: { type: 'string', default: repository },
     keep: { type: 'boolean', default: false },
@@ -24,8 +25,12 @@ const { values } = parseArgs({
 });
 
 async function runOne(name: string): Promise<boolean> {
-  const deployment = DEPLOYMENTS[name];
-  if (deployment === undefined) throw new Error(`--deployment must be one of ${Object.keys(DEPLOYMENTS).join(', ')}`);
+  const whole = DEPLOYMENTS[name];
+  if (whole === undefined) throw new Error(`--deployment must be one of ${Object.keys(DEPLOYMENTS).join(', ')}`);
+  const only = whole.areas.find((area) => area === values.area);
+  if (only === undefined && values.area !== undefined)
+    throw new Error(`--area must be one of ${whole.areas.join(', ')}`);
+  const deployment = { ...whole, ...(only && { only }) };
   if (!/^\d+$/.test(values.seed)) throw new Error(`--seed must be a whole number, got "${values.seed}"`);
   const { skip } = requires(...REQUIREMENTS, ...(deployment.home ? PLATFORM_REQUIREMENTS : []));
   if (skip) throw new Error(`the drill ${skip}; run "npm test -- --install drill" as root`);
@@ -33,7 +38,7 @@ async function runOne(name: string): Promise<boolean> {
   const selected = (event: string) => new RegExp(values.event).test(event);
   // The upgrade starts with the old release, whose SDK its clients keep, so the other events get a system of their own.
   // Only the current release keeps the promises for services that have no option but their kind.
-  const released = deployment.areas.filter((area) => area !== 'kinds' && area !== 'queues/defaults');
+  const released = deployment.areas.filter((area) => !['kinds', 'queues/defaults', 'teams'].includes(area));
   const results = [
     await runEvents(
       name,
@@ -66,7 +71,7 @@ async function runEvents(name: string, deployment: Deployment, selects: (event: 
   console.log(`${name}: the logs and the ledger are in ${folder}`);
   const { allowed, broken } = verdict(system.ledger, name, await drill.run(events));
   const result = `${name}, seed ${values.seed}: ${broken.length === 0 ? 'all promises held' : 'FAILED'}`;
-  const totals = [...commandTotals(system.ledger), ...orderTotals(system.ledger), ...overloadTotals(system.ledger)];
+  const totals = [commandTotals, orderTotals, teamTotals, overloadTotals].flatMap((lines) => lines(system.ledger));
   console.log(['', figures(system.ledger), ...totals, ...allowed, ...broken, result].join('\n'));
   isKept = values.keep || broken.length > 0;
   return broken.length === 0;

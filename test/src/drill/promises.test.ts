@@ -318,3 +318,44 @@ test('admin calls must succeed during the overload of a link, unlike those of it
   const failure = (workload: string) => duringOverload(() => ['link'], [20, 'ended', { workload, error: 'no answer' }]);
   assert.deepEqual([failure('admin/queues'), failure('streams/bulk-call')], ['blocked', '']);
 });
+
+const member: Step[] = [[1, 'admitted']];
+const removed: Step[] = [...member, [5, 'removed', { isConfirmed: true }]];
+const row = (at: number, written: number): Step => [at, 'shown', { what: 'row', writtenAt: written * 1000 }];
+const answer = (at: number, asked: number): Step => [at, 'granted', { what: 'HEAD', askedAt: asked * 1000 }];
+
+test('nothing may reach a user who has never been a member of that team', () => {
+  assert.equal(kinds(review, ...member, row(2, 0), answer(2, 0)), '');
+  assert.equal(kinds(review, row(2, 0), answer(2, 0)), 'leaked,leaked');
+  assert.equal(kinds(review, row(0.5, 0), ...member), 'leaked');
+  assert.equal(kinds(review, [1, 'admitted', { id: 'other team' }], row(2, 2)), 'leaked');
+});
+
+test('no request may succeed that has begun after a removal, until the user is added again', () => {
+  assert.equal(kinds(review, ...removed, answer(9, 5)), '');
+  assert.equal(kinds(review, ...removed, answer(9, 5.001)), 'leaked');
+  assert.equal(kinds(review, ...removed, [8, 'admitted'], answer(9, 6)), '');
+  assert.equal(kinds(review, ...removed, answer(7, 6), [8, 'admitted']), 'leaked');
+});
+
+test('a removed member may get the rows of 2 more seconds, however late and in whatever event', () => {
+  assert.equal(kinds(review, crash, ...removed, row(15, 7)), '');
+  assert.equal(kinds(review, crash, ...removed, row(7.1, 7.001)), 'leaked');
+  assert.equal(kinds(review, ...removed, [6, 'removed', { isConfirmed: true }], row(8, 7.5)), 'leaked');
+});
+
+test('an unconfirmed removal counts only if a dispatcher was frozen', () => {
+  const unconfirmed: Step[] = [...member, [5, 'removed', { isConfirmed: false }], row(11, 8)];
+  const frozen = (from: number, to: number): Step[] => [
+    [from, 'frozen', { id: 'node' }],
+    [to, 'thawed', { id: 'node' }],
+  ];
+  assert.equal(kinds(review, ...unconfirmed), '');
+  assert.equal(kinds(review, ...frozen(2, 10), ...unconfirmed), 'leaked');
+  assert.equal(kinds(review, ...frozen(2, 4), ...frozen(6, 10), ...unconfirmed), '');
+});
+
+test('a member whose table does not catch up, or is refused, is not served', () => {
+  assert.equal(kinds(unserved, crash, [2, 'began']), 'unserved');
+  assert.equal(kinds(review, crash, [2, 'began'], [3, 'ended', { error: 'AssertionError: ended' }]), 'failed');
+});

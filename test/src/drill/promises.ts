@@ -1,5 +1,6 @@
-// The eight promises, as functions of the ledger.
+// The nine promises, as functions of the ledger.
 import { RANGE_EDGE } from './deployments.js';
+import { leaked } from './leaks.js';
 import { append, type Entry, type EntryOf, type Ledger, type Problem } from './ledger.js';
 
 /** The ways to break each promise. */
@@ -22,6 +23,7 @@ export const PROMISES = {
   misreported: '7. A command starts at most once',
   premature: '8. The jobs of a key run in order',
   overtaken: '8. The jobs of a key run in order',
+  leaked: '9. Only members are served',
 } as const;
 
 export interface Violation {
@@ -416,6 +418,7 @@ export function review(ledger: Ledger): Violation[] {
     ...misreported(ledger),
     ...premature(ledger),
     ...overtaken(ledger),
+    ...leaked(ledger),
   ];
 }
 

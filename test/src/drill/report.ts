@@ -84,6 +84,21 @@ export function orderTotals(ledger: Ledger): string[] {
   );
 }
 
+/** Returns the number of removals, and one line for each way in which the users of teams get data. */
+export function teamTotals(ledger: Ledger): string[] {
+  const confirmed = ledger.all('removed').filter(({ isConfirmed }) => isConfirmed).length;
+  if (confirmed === 0) return [];
+  const entries = [...ledger.all('shown'), ...ledger.all('granted'), ...ledger.all('refused')];
+  const countsOf = (list: readonly Entry[]) =>
+    [...Map.groupBy(list, ({ type }) => type)].map(([type, { length }]) => `${length} ${type}`);
+  return [
+    `teams: ${confirmed} removals, ${ledger.all('removed').length - confirmed} unconfirmed invalidations`,
+    ...[...Map.groupBy(entries, ({ what }) => what)].map(
+      ([what, list]) => `teams, ${what}: ${countsOf(list).join(', ')}`,
+    ),
+  ];
+}
+
 /** Returns one line for each workload of the crowd and each admin call, with its outcomes during the overload. */
 export function overloadTotals(ledger: Ledger): string[] {
   const [from, to] = [ledger.all('overloaded')[0]?.at ?? 0, ledger.all('relieved')[0]?.at ?? 0];

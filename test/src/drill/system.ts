@@ -48,6 +48,8 @@ export class System implements Disposable {
   private readonly ledgerFile: number;
   private readonly ip = (machine: string) => this.hosts.ip(machine);
   private revision = 0;
+  /** The dispatcher whose next file lacks every `authorize`. */
+  outdated: string | undefined = undefined;
 
   constructor(
     readonly deployment: Deployment,
@@ -135,7 +137,7 @@ export class System implements Disposable {
   }
 
   private settings(role: Role, machine: string, checkout = this.checkout): Settings {
-    const { areas, dispatchers, home } = this.deployment;
+    const { areas, only, dispatchers, home } = this.deployment;
     const isRelay = dispatchers.includes('edge');
     // The workers prefer different nodes.
     const nodes = machine === WORKERS[1] ? dispatchers.toReversed() : dispatchers;
@@ -143,6 +145,7 @@ export class System implements Disposable {
     return {
       role,
       areas,
+      ...(only && { only }),
       checkout,
       dispatchers: (isRelay ? tier : nodes).map(this.platform ? dnsName : this.ip),
       ...(this.platform && { balancer: 'localhost', spare: dnsName(SPARE_NODE) }),
@@ -152,11 +155,13 @@ export class System implements Disposable {
       isCluster: home !== undefined,
       slowJobMs: home === undefined ? 2500 : 5000,
       expiryFile: join(this.folder, 'expiry'),
+      databaseFile: join(this.folder, 'database.json'),
     };
   }
 
   private configure(dispatcher: string): string {
-    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, this.revision));
+    const edition = { revision: this.revision, isOutdated: dispatcher === this.outdated };
+    return this.write(`${dispatcher}.json`, dispatcherFile(dispatcher, this.deployment, this.ip, edition));
   }
 
   /** Starts the processes of a machine, with the dispatcher or the SDKs of the build in `release`. */
@@ -276,10 +281,12 @@ export class System implements Disposable {
   /** Edits the file of each dispatcher, and reloads it. */
   async reload(): Promise<void> {
     this.revision++;
-    for (const dispatcher of this.deployment.dispatchers) {
-      this.configure(dispatcher);
-      await this.api(dispatcher, 'do', '--json', '{"do":"reload"}');
-    }
+    for (const dispatcher of this.deployment.dispatchers) await this.reloadOne(dispatcher);
+  }
+
+  async reloadOne(dispatcher: string): Promise<void> {
+    this.configure(dispatcher);
+    await this.api(dispatcher, 'do', '--json', '{"do":"reload"}');
   }
 
   [Symbol.dispose](): void {

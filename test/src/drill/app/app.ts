@@ -24,6 +24,8 @@ export interface Workload {
   worker?(app: App): unknown;
   /** Runs in a process that exists only during the overload of a thin link. */
   crowd?(app: App): unknown;
+  /** Runs once in the clients' process, before the first user arrives. */
+  prepare?(app: App): unknown;
   /** Runs once in the clients' process. */
   clients?(user: User, app: App): unknown;
   /** Runs for every resident, and for some of the visitors. */
@@ -41,12 +43,20 @@ export class App {
   readonly onStop: (() => Promise<unknown>)[] = [];
   private readonly turns = new Map<string, number>();
 
-  constructor(readonly settings: Settings) {
+  /** @param user The subject of the tokens. Default: the name of their role. */
+  constructor(
+    readonly settings: Settings,
+    readonly user?: string,
+  ) {
     const load = createRequire(join(settings.checkout, 'package.json'));
     // The build of a release has the separate packages, but not their bundles.
     const scope = existsSync(join(settings.checkout, 'lib')) ? 'trunkline' : '@trunkline';
     this.publisherSdk = load(`${scope}/publisher`);
     this.subscriberSdk = load(`${scope}/subscriber`);
+  }
+
+  as(user: string): App {
+    return new App(this.settings, user);
   }
 
   /** Returns the dispatchers, starting with another one at each call for the same purpose. */
@@ -60,7 +70,7 @@ export class App {
   token(role = 'application'): string {
     const expiry = Number(readFileSync(this.settings.expiryFile, 'utf8'));
     const exp = Date.now() < expiry + EXPIRED_AFTER_MS ? expiry : Date.now() + 86_400_000;
-    return signWithSecret({ sub: role, role, exp: Math.floor(exp / 1000) });
+    return signWithSecret({ sub: this.user ?? role, role, exp: Math.floor(exp / 1000) });
   }
 
   client(scheme: 'tcp' | 'ws' = 'tcp', role?: string, hosts?: readonly string[]): Promise<Client> {

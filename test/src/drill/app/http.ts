@@ -24,13 +24,20 @@ const DOWN = 2;
 /** The health of each dispatcher, from 0 (ready and in the cluster) to `DOWN`. */
 const health = new Map<string, number>();
 
-async function send(app: App, host: string, path: string, timeout: number, body?: unknown, key?: string) {
+interface Content {
+  readonly body?: unknown;
+  readonly key?: string | undefined;
+  readonly method?: string;
+}
+
+async function send(app: App, host: string, path: string, timeout: number, content: Content = {}) {
+  const { body, key, method = body === undefined ? 'GET' : 'POST' } = content;
   const headers = {
     authorization: `Bearer ${app.token()}`,
     ...(path.includes('/stream') ? { accept: 'text/event-stream' } : { 'content-type': 'application/json' }),
     ...(key && { 'idempotency-key': key }),
   };
-  const options = { host, headers, timeout, method: body === undefined ? 'GET' : 'POST' };
+  const options = { host, headers, timeout, method };
   const call = app.settings.balancer
     ? secureRequest({ ...options, ...tls, port: PORTS.https, path: BASE_PATH + path })
     : request({ ...options, port: PORTS.http, path: app.settings.isCluster ? BASE_PATH + path : path });
@@ -79,7 +86,7 @@ export async function call(app: App, path: string, body?: unknown, options: Call
   for (const host of balance(app, path, hosts)) {
     let isUnavailable = true;
     try {
-      const response = await send(app, host, path, patienceMs, body, key?.());
+      const response = await send(app, host, path, patienceMs, { body, key: key?.() });
       const answer = await text(response);
       if (response.statusCode! < 300) return { headers: response.headers, body: JSON.parse(answer) as unknown };
       failures.push(`${host} ${response.statusCode} ${answer.trim().replaceAll('\n', ' ')}`);
@@ -93,8 +100,22 @@ export async function call(app: App, path: string, body?: unknown, options: Call
   throw new Error(failures.join('\n'));
 }
 
+/** @throws Error unless HEAD is answered with status 200. */
+export async function head(app: App, path: string, hosts: readonly string[]): Promise<void> {
+  const { statusCode } = (
+    await send(app, balance(app, path, hosts)[0]!, path, limitOf(path), { method: 'HEAD' })
+  ).resume();
+  if (statusCode !== 200) throw new Error(`status ${statusCode}`);
+}
+
 /** Reads an event stream, and resumes it after every failure, like the page in http.md. */
-export async function readEvents(app: App, path: string, reader: Reader, signal: AbortSignal, host?: string) {
+export async function readEvents(
+  app: App,
+  path: string,
+  reader: Pick<Reader, 'received' | 'status' | 'gap'>,
+  signal: AbortSignal,
+  { host, watchdogMs = WATCHDOG_MS }: { host?: string | undefined; watchdogMs?: number } = {},
+) {
   let after = '';
   const parser = createParser({
     onEvent({ id, event, data }) {
@@ -111,7 +132,7 @@ export async function readEvents(app: App, path: string, reader: Reader, signal:
         app,
         host ?? balance(app, path)[0]!,
         `${path}&heartbeat=5s&after=${after}`,
-        WATCHDOG_MS,
+        watchdogMs,
       );
       for await (const part of response.setEncoding('utf8')) {
         if (signal.aborted) return;

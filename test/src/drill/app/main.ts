@@ -10,7 +10,7 @@ const VISITOR = { everyMs: 3000, stayMs: 18_000, patienceMs: 150_000 };
 
 const app = new App(JSON.parse(process.argv[2]!));
 const { role, dispatchers, isCluster } = app.settings;
-const workloads = workloadsOf(app.settings.areas);
+const workloads = workloadsOf(app.settings.areas, app.settings.only);
 const reading = workloads.filter(({ user }) => user !== undefined);
 
 function recordPauses(): void {
@@ -43,6 +43,7 @@ const ROLES: Record<Role, () => Promise<unknown>> = {
     recordPauses();
     const { signal } = new AbortController();
     setMaxListeners(0, signal);
+    for (const each of workloads) await each.prepare?.(app);
     for (let index = 0; index < Math.max(2, dispatchers.length); index++) {
       const user = { client: await app.client(index === 1 ? 'ws' : 'tcp'), name: 'resident', signal };
       for (const each of reading) each.user!(user, app);
@@ -68,4 +69,6 @@ const ROLES: Record<Role, () => Promise<unknown>> = {
 
 process.once('SIGTERM', () => Promise.all(app.onStop.map((stop) => stop())).then(() => process.exit(0)));
 await ROLES[role]();
+// With `--area`, a process may have no workload that keeps it running.
+setInterval(() => {}, 60_000);
 record({ type: 'started', workload: 'drill', id: role });

@@ -1,7 +1,7 @@
 // What the drill and the processes of its application agree on.
 
 /** The first part of a workload's name. The workloads of an area depend on the same processes. */
-export const AREAS = ['streams', 'kinds', 'plant', 'sources', 'push', 'queues', 'queues/defaults'] as const;
+export const AREAS = ['streams', 'kinds', 'plant', 'sources', 'push', 'queues', 'queues/defaults', 'teams'] as const;
 export type Area = (typeof AREAS)[number];
 export type Role = 'clients' | 'provider' | 'bound' | 'worker' | 'upstream' | 'crowd';
 
@@ -21,6 +21,8 @@ export const THIN_LINK_BYTES_PER_SECOND = 250_000;
 export interface Settings {
   readonly role: Role;
   readonly areas: readonly Area[];
+  /** The value of `--area`. */
+  readonly only?: Area;
   /** The built checkout whose SDKs the process uses. */
   readonly checkout: string;
   /** The hosts of the dispatchers to connect to. */
@@ -41,4 +43,6 @@ export interface Settings {
   readonly slowJobMs: number;
   /** A file with the time at which all tokens expire. */
   readonly expiryFile: string;
+  /** The file that the queries read. */
+  readonly databaseFile: string;
 }

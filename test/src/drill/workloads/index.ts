@@ -1,3 +1,4 @@
+import type { Workload } from '../app/app.js';
 import type { Area } from '../app/settings.js';
 import { adminView } from './admin-view.js';
 import { amqp } from './amqp.js';
@@ -21,6 +22,7 @@ import { retriedCommands } from './retried-commands.js';
 import { sources } from './sources.js';
 import { standby } from './standby.js';
 import { table } from './table.js';
+import { teams } from './teams.js';
 import { tenants } from './tenants.js';
 import { ticks } from './ticks.js';
 import { trades } from './trades.js';
@@ -51,6 +53,12 @@ export const WORKLOADS = [
   queueDefaults,
   bulk,
   adminView,
+  teams,
 ];
 
-export const workloadsOf = (areas: readonly Area[]) => WORKLOADS.filter(({ area }) => areas.includes(area));
+const isNeededByEvents = ({ area, crowd }: Workload) => area === 'streams' || area === 'plant' || crowd !== undefined;
+
+export const workloadsOf = (areas: readonly Area[], only?: Area) =>
+  WORKLOADS.filter(({ area }) => areas.includes(area)).filter(
+    (each) => only === undefined || each.area === only || isNeededByEvents(each),
+  );

@@ -50,7 +50,7 @@ async function readAtRangeEdge({ name, signal }: User, app: App, host: string): 
   const { prefix, rules } = AT_RANGE_EDGE;
   read('trades', user, AT_RANGE_EDGE);
   const page = reader(`${prefix}trades-page`, name, { freshMs: WATCHDOG_MS, ...rules }, signal);
-  void readEvents(app, '/services/1060/stream?params.at=range', page, signal, host);
+  void readEvents(app, '/services/1060/stream?params.at=range', page, signal, { host });
   void joinLate(user, AT_RANGE_EDGE);
 }
 
