@@ -24,7 +24,7 @@ export { views } from './views/index.js';
 
 /**
  * Minimum refresh interval of a live view, in milliseconds.
- * @limit Interval of a live view | At least {ms} | Rejected
+ * @limit Interval of a live view | At least {ms} | `PARAMS_INVALID`
  */
 const MIN_EVERY = 250;
 
