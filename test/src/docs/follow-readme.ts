@@ -100,6 +100,7 @@ async function useApplication(context: TestContext, folder: string): Promise<Run
   const dev = start(context, `PORT=${port} ${START_APPLICATION}`, folder);
   await dev.until(() => dev.out.includes('Backend ready'), 'the application has started');
   const page = await ShopPage.logIn(context, `http://127.0.0.1:${port}/`, 'ada');
+  await page.createTeam('Office');
   await page.submit('boots');
   await page.shows(/Shipped: boots/);
   return dev;

@@ -45,8 +45,6 @@ test('every code block that calls another system is run against its outages', ()
     'docs/http.md': ['fetchEventSource'],
     // `browser/react-events.test.ts` and `next.long.ts` make these routes fail.
     'docs/react.md': ['/api/notifications', '/api/token'],
-    // `cli/template/react.long.ts` runs it against both outages.
-    'docs/tutorial.md': ['/api/session'],
   };
   for (const page of filesUnder('.', '.md').filter((path) => /^docs\/|^([\w-]+\/)?README/.test(path))) {
     const blocks = codeBlocks(page);

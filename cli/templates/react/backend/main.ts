@@ -1,8 +1,8 @@
-import { Database } from './database.ts';
+import { openDatabase } from './database.ts';
 import { serve } from './services.ts';
 
 const { TRUNKLINE_DISPATCHER, TRUNKLINE_TOKEN, DATA_DIRECTORY } = process.env;
-const database = new Database(DATA_DIRECTORY || 'data/production');
+const database = openDatabase(DATA_DIRECTORY || 'data/production');
 const { worker, stop } = await serve(TRUNKLINE_DISPATCHER || 'tcp://127.0.0.1:7400', TRUNKLINE_TOKEN, database);
 
 // The dispatcher has refused or ended the worker, for example because its token was revoked.

@@ -6,13 +6,13 @@ import { test } from 'node:test';
 import { connect } from 'trunkline/contract/subscriber';
 import contract from '../contract.ts';
 import { startDispatcher } from '../dev/dispatcher.ts';
-import { Database } from './database.ts';
+import { openDatabase } from './database.ts';
 import { serve } from './services.ts';
 
-test('a repeated order is stored once, shipped, and shown only to its user', { timeout: 60_000 }, async (t) => {
+test('an order is shipped, and only the members of its team see it', { timeout: 60_000 }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'orders-'));
   const { daemon, backendToken, tokenFor } = await startDispatcher(directory);
-  const backend = await serve(daemon.address, backendToken, new Database(directory));
+  const backend = await serve(daemon.address, backendToken, openDatabase(directory));
   const ada = await connect(daemon.address, { token: await tokenFor('ada') });
   const bob = await connect(daemon.address, { token: await tokenFor('bob') });
   t.after(async () => {
@@ -21,17 +21,19 @@ test('a repeated order is stored once, shipped, and shown only to its user', { t
     rmSync(directory, { recursive: true });
   });
 
-  const params = { id: crypto.randomUUID(), item: 'boots' };
-  await ada.command(contract.place, { params });
-  await ada.command(contract.place, { params });
-  for await (const notification of ada.subscribe(contract.inbox)) {
+  const team = (await ada.command(contract.createTeam, { params: { name: 'Office' } })).json();
+  await ada.command(contract.addMember, { params: { team, name: 'bob' } });
+  await bob.command(contract.place, { params: { team, item: 'boots' } });
+  for await (const notification of bob.subscribe(contract.inbox)) {
     assert.equal(notification.json().text, 'Shipped: boots');
     break;
   }
 
-  const [ordersOfAda, ordersOfBob] = [ada.table(contract.orders), bob.table(contract.orders)];
-  await Promise.all([ordersOfAda.ready(), ordersOfBob.ready()]);
-  assert.equal(ordersOfAda.size, 1);
-  assert.equal(ordersOfAda.get(params.id)?.status, 'shipped');
-  assert.equal(ordersOfBob.size, 0);
+  const orders = ada.table(contract.orders, { team });
+  await orders.ready();
+  assert.deepEqual([...orders.values()], [{ id: 1, item: 'boots', user: 'bob', status: 'shipped' }]);
+
+  await ada.command(contract.removeMember, { params: { team, name: 'bob' } });
+  await assert.rejects(bob.table(contract.orders, { team }).ready(), { code: 'FORBIDDEN' });
+  await assert.rejects(bob.command(contract.addMember, { params: { team, name: 'bob' } }), { code: 'FORBIDDEN' });
 });

@@ -15,7 +15,7 @@ const FORM = `<!doctype html>
     <input name="user" aria-label="Name" placeholder="Name" maxlength="100" required autofocus>
     <button>Log in</button>
   </form>
-  <p class="hint">This development login accepts any name. Each name has its own data.</p>
+  <p class="hint">This development login accepts any name. Use a private window for a second user.</p>
 </main>`;
 
 /** Lets anyone log in as anyone. In production, your own login must serve these three paths. */

@@ -1,13 +1,13 @@
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { Inbox } from './inbox.tsx';
-import { Orders } from './orders.tsx';
 import { Session } from './session.tsx';
+import { Teams } from './teams.tsx';
 
 createRoot(document.getElementById('root')!).render(
   <StrictMode>
     <Session>
-      <Orders />
+      <Teams />
       <Inbox />
     </Session>
   </StrictMode>,

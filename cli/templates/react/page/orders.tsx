@@ -1,29 +1,33 @@
-import { useTable } from 'trunkline/contract/react';
+import { useCommand, useTable } from 'trunkline/contract/react';
 import contract from '../contract.ts';
-import { OrderForm } from './order-form.tsx';
+import { Form } from './form.tsx';
+import { Status } from './status.tsx';
 
-export function Orders() {
-  const { rows, status, reason } = useTable(contract.orders);
-  const orders = [...rows.values()].sort((a, b) => b.placedAt.localeCompare(a.placedAt));
+export function Orders({ team }: { team: number }) {
+  const orders = useTable(contract.orders, { team });
+  const place = useCommand(contract.place);
+  const newestFirst = [...orders.rows.values()].sort((a, b) => b.id - a.id);
   return (
-    <>
-      <OrderForm />
-      <table className={status}>
-        <caption>
-          Your orders <span className={`badge ${status}`}>{status}</span>
-        </caption>
-        <tbody>
-          {orders.map((order) => (
-            <tr key={order.id}>
-              <th scope="row">{order.item}</th>
-              <td>{new Date(order.placedAt).toLocaleTimeString()}</td>
-              <td className={order.status}>{order.status}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {status !== 'live' && <p className="hint">{reason}</p>}
-      {status === 'live' && orders.length === 0 && <p className="hint">You have no orders yet.</p>}
-    </>
+    <section id="orders">
+      <h2>Latest orders</h2>
+      <Form
+        id={`place ${team}`}
+        label="Item"
+        button="Order"
+        command={place}
+        send={(item) => place.run({ team, item })}
+      />
+      <Status of={orders} />
+      <ul className={orders.status}>
+        {newestFirst.map(({ id, item, user, status }) => (
+          <li key={id}>
+            <b>{item}</b>
+            <span className="hint">{user}</span>
+            <span className={status}>{status}</span>
+          </li>
+        ))}
+      </ul>
+      {orders.status === 'live' && orders.rows.size === 0 && <p className="hint">This team has no orders yet.</p>}
+    </section>
   );
 }

@@ -1,6 +1,9 @@
-import { type ReactNode, useState } from 'react';
+import { createContext, type ReactNode, useState } from 'react';
 import { TrunklineProvider } from 'trunkline/contract/react';
 import { announceLogout, useLoginEnd } from './login-end.ts';
+
+/** The user who is logged in. It is empty until the first token has arrived. */
+export const User = createContext('');
 
 /** Connects its children as the user who is logged in. */
 export function Session({ children }: { children: ReactNode }) {
@@ -28,7 +31,9 @@ export function Session({ children }: { children: ReactNode }) {
           {user} <button type="submit">Log out</button>
         </form>
       </header>
-      <main>{children}</main>
+      <main>
+        <User value={user}>{children}</User>
+      </main>
     </TrunklineProvider>
   );
 }

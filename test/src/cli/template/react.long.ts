@@ -101,15 +101,17 @@ async function develop(t: TestContext, folder: string): Promise<void> {
   const ada = await ShopPage.logIn(t, url, 'ada');
   const [services, contract] = [join(folder, 'backend/services.ts'), join(folder, 'contract.ts')];
 
-  await t.test('an order is validated, placed, shipped and announced, for its user only', async (t) => {
+  await t.test('an order is validated, placed, shipped and announced, for its team only', async (t) => {
     const bob = await ShopPage.logIn(t, url, 'bob');
+    await ada.createTeam('Office');
     await ada.submit(' ');
-    await ada.shows(/Enter an item/);
+    await ada.shows(/Enter the item/);
     await ada.submit('boots');
     await ada.shows(/boots.*shipped.*Shipped: boots/s);
+    await bob.createTeam('Garage');
     await bob.submit('hat');
     await bob.shows(/Shipped: hat/);
-    assert.doesNotMatch(await bob.text(), /boots/);
+    assert.doesNotMatch(await bob.text(), /boots|Office/);
     assert.deepEqual(await ada.rows(), ['boots shipped']);
     await bob.page.run(`document.querySelector('header button').click()`);
     await bob.shows(/development login/);
@@ -141,26 +143,44 @@ async function develop(t: TestContext, folder: string): Promise<void> {
     const tab = await ShopPage.logIn(t, url, 'ada');
     const proxy = await connectThroughProxy(t, tab, port);
     await until(() => proxy.connections > 0, 'the page loads through the proxy');
-    await tab.shows(/ada\s+Log out.*Your orders live/s);
+    await tab.isLive('ada');
     proxy.sever(true);
-    await tab.shows(/Your orders stale.*boots/s);
+    await tab.shows(/Offline.*boots/s);
     await ada.submit('coat');
     await ada.shows(/Shipped: coat/);
     await tab.submit('gloves');
     proxy.sever(false);
-    await tab.shows(/Your orders live.*Shipped: coat.*Shipped: gloves/s);
+    await tab.shows(/Shipped: coat.*Shipped: gloves/s);
+    await tab.isLive('ada');
     assert.deepEqual(await tab.rows(), ['boots shipped', 'coat shipped', 'gloves shipped']);
+  });
+
+  await t.test('a member who is removed while disconnected loses the team, and cannot order', async (t) => {
+    await ada.addMember('eve');
+    const eve = await ShopPage.logIn(t, url, 'eve');
+    const proxy = await connectThroughProxy(t, eve, port);
+    await until(() => proxy.connections > 0, 'the page loads through the proxy');
+    await eve.isLive('eve');
+    proxy.sever(true);
+    await eve.shows(/Offline.*boots/s);
+    await eve.submit('yacht');
+    await ada.removeMember('eve');
+    await ada.shows(/^(?!.*eve\s+Remove)/s);
+    proxy.sever(false);
+    await eve.shows(/You are not a member of this team/);
+    assert.doesNotMatch(await eve.text(), /boots|Office/);
   });
 
   await t.test('an order survives a crash of the backend within its command, and a retry adds none', async () => {
     const original = readFileSync(services, 'utf8');
     await save(dev, services, (text) => text.replace(/delayMs.*\n/, `$&process.kill(process.pid, 'SIGKILL');\n`));
-    await ada.shows(/Your orders live/);
+    await ada.isLive('ada');
     await ada.submit('scarf');
-    await ada.shows(/may have been placed.*Your orders stale.*boots/s);
+    await ada.shows(/may have been saved.*Offline.*boots/s);
     await dev.until(() => dev.err.includes('The backend has exited'), 'the crash is reported');
     await save(dev, services, () => original);
-    await ada.shows(/Your orders live.*Shipped: scarf/s);
+    await ada.shows(/Shipped: scarf/);
+    await ada.isLive('ada');
     await ada.submit();
     await ada.submit('socks');
     await ada.shows(/Shipped: socks/);
@@ -180,15 +200,17 @@ async function develop(t: TestContext, folder: string): Promise<void> {
 
   await t.test('a page shows why its table does not load', async (t) => {
     const original = readFileSync(services, 'utf8');
-    const withoutItems = '.then((orders) => orders.map(({ item, ...rest }) => rest))';
-    await save(dev, services, (text) => text.replace('ordersOf(table.user)', `$&${withoutItems}`));
+    const withoutItems = '.map(({ item, ...rest }) => rest)';
+    await save(dev, services, (text) => text.replace('latestOrdersOf(params.team)', `$&${withoutItems}`));
     const tab = await ShopPage.open(t, url);
     await tab.shows(/development login/);
-    await tab.submit('bob');
-    await tab.shows(/Your orders (loading|stale).*handler/s);
+    await tab.submit('bob', 'main');
+    const reason = () => tab.page.run(`document.querySelector('#orders [role=status]')?.title`).catch(() => '');
+    await until(async () => /handler/.test(String(await reason())), 'the tooltip has the reason', 30_000);
     await dev.until(() => dev.err.includes('in the row'), 'the backend logs the invalid row');
     await save(dev, services, () => original);
-    await tab.shows(/Your orders live.*hat/s);
+    await tab.isLive('bob');
+    await tab.shows(/hat/);
   });
 
   await t.test('renumbering a queue restarts the backend without asking for an edit', async () => {
@@ -197,7 +219,7 @@ async function develop(t: TestContext, folder: string): Promise<void> {
     await save(dev, contract, (text) => text.replace('queue(4001', 'queue(4011'));
     await save(dev, contract, () => original);
     assert.doesNotMatch(dev.err.slice(before), /Save a file/);
-    await ada.shows(/ada\s+Log out.*Your orders live/s);
+    await ada.isLive('ada');
   });
 
   await t.test("the tutorial's new service works without a restart", async () => {
@@ -206,21 +228,36 @@ async function develop(t: TestContext, folder: string): Promise<void> {
     applyTutorialEdits(folder);
     await dev.until(() => dev.out.includes('Contract applied', before), 'the contract is applied');
     await until(() => ada.page.run('!globalThis.isOld').then(Boolean, () => false), 'the page has reloaded');
-    await ada.shows(/ada\s+Log out.*Your orders live/s);
-    await ada.type('belt');
-    await ada.shows(/400 cents/);
+    await ada.isLive('ada');
+    await ada.shows(/5 in total/);
+    await ada.submit('belt');
+    await ada.shows(/6 in total.*Shipped: belt/s);
   });
 
-  await t.test('Ctrl-C stops every process quietly, and the next start has the same orders', async (t) => {
-    await resetWebSocket(port);
-    process.kill(-dev.pid, 'SIGINT');
-    await dev.exited;
-    assert.doesNotMatch(dev.err, /ws proxy/);
-    assert.deepEqual(backendsOf(dev).filter(isAlive), []);
-    await ada.shows(/Your orders stale/);
-    await started(t, folder, `PORT=${port} npm run dev`, 'Backend ready');
-    await ada.shows(/Your orders live.*socks/s);
-  });
+  await t.test(
+    'Ctrl-C stops every process quietly, and an order that is placed meanwhile does not vanish',
+    async (t) => {
+      await resetWebSocket(port);
+      process.kill(-dev.pid, 'SIGINT');
+      await dev.exited;
+      assert.doesNotMatch(dev.err, /ws proxy|sourcemap|source map|Warning/i);
+      assert.deepEqual(backendsOf(dev).filter(isAlive), []);
+      await ada.shows(/Offline/);
+      await ada.page.run('globalThis.isOld = true');
+      await ada.submit('umbrella');
+      await started(t, folder, `PORT=${port} npm run dev`, 'Backend ready');
+      await until(
+        () => ada.page.run('!globalThis.isOld').then(Boolean, () => false),
+        'Vite has reloaded the page',
+        60_000,
+      );
+      await ada.isLive('ada');
+      await ada.shows(/socks/);
+      // The old page can have reconnected and sent the order before Vite reloaded it.
+      if ((await ada.input()) === 'umbrella') await ada.shows(/This was not confirmed/);
+      else await ada.shows(/umbrella/);
+    },
+  );
 }
 
 /** Runs the commands and the nginx configuration of the tutorial's section "Deploy", with a login for one user. */
@@ -259,14 +296,17 @@ async function deploy(t: TestContext, folder: string): Promise<void> {
   await loginAnswers(502);
   await once(login.listen(loginPort, '127.0.0.1'), 'listening');
   await loginAnswers(500);
+  await page.shows(/Offline/);
   isFailing = false;
-  await page.shows(/ada\s+Log out.*You have no orders yet/s);
+  await page.isLive('ada');
+  await page.createTeam('Office');
   await page.submit('boots');
-  await page.shows(/Your orders live.*boots/s);
+  await page.shows(/boots/);
   await dispatcher.kill('SIGKILL');
-  await page.shows(/Your orders stale/);
+  await page.shows(/Offline/);
   await startDispatcher();
-  await page.shows(/Your orders live.*boots.*shipped/s);
+  await page.shows(/boots.*shipped/s);
+  await page.isLive('ada');
   assert.equal(await backend.kill(), 0);
 }
 

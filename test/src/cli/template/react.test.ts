@@ -82,11 +82,13 @@ test("the application compiles with the tutorial's edits, and a shared service m
   const tsc = join(repository, 'node_modules/typescript/bin/tsc');
   await outputOf(runScript(t, [tsc, '-p', 'without-vite.json'], { cwd }));
 
-  edit(join(cwd, 'contract.ts'), (text) => text.replace('price: call(1120, { perUser: true,', 'prices: call(1120, {'));
+  edit(join(cwd, 'contract.ts'), (text) =>
+    text.replace('total: value(1104, { authorize: member,', 'total: value(1104, {'),
+  );
   await outputOf(trunkline(t, ['contract', 'contract.ts', 'contract.json'], { cwd }));
   const check = () => trunkline(t, ['check', '--production', '--without-secrets'], { cwd });
-  assert.match(await outputOf(check(), 2), /can request "prices" for any user/);
-  edit(join(cwd, 'contract.ts'), (text) => text.replace('prices: call(1120, {', '$& public: true,'));
+  assert.match(await outputOf(check(), 2), /can request "total" for any user/);
+  edit(join(cwd, 'contract.ts'), (text) => text.replace('total: value(1104, {', '$& public: true,'));
   await outputOf(trunkline(t, ['contract', 'contract.ts', 'contract.json'], { cwd }));
   await outputOf(check());
 });

@@ -11,6 +11,6 @@ export function edit(file: string, change: (text: string) => string): void {
 /** Makes the edits of the tutorial's section "Add a service" in an application. */
 export function applyTutorialEdits(folder: string): void {
   const edits = [...read('docs/tutorial.md').matchAll(/In `(\S+)`:\n\n```diff\n(.*?)^```/gms)];
-  assert.equal(edits.length, 3);
+  assert.equal(edits.length, 4);
   for (const [, file, diff] of edits) edit(join(folder, file!), (text) => patched(text, diff!));
 }
