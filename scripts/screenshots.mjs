@@ -13,6 +13,8 @@ import { connect as connectProvider } from '@trunkline/publisher';
 import { connect } from '@trunkline/subscriber';
 import amqplib from 'amqplib';
 import { ConsolePage } from '../test/dist/browser/console-page.js';
+import { runApplication } from '../test/dist/cli/template/running-application.js';
+import { ShopPage } from '../test/dist/cli/template/shop-page.js';
 import { ReplicatedCluster } from '../test/dist/replication/replicated-cluster.js';
 import { noteConsoleUrl } from '../test/dist/support/admin-token.js';
 import { Browser } from '../test/dist/support/browser.js';
@@ -292,6 +294,22 @@ async function takeDispatcher(browser) {
   }
 }
 
+/** Captures the tutorial's application. */
+async function takeTemplate(browser) {
+  const { site } = await runApplication(cleanUp, ['Standing desk', 'Coffee beans']);
+  const shop = new ShopPage(await browser.open(`${site.origin}/login`));
+  const size = { width: 960, height: 600, deviceScaleFactor: 1, mobile: false };
+  await shop.page.call('Emulation.setDeviceMetricsOverride', size);
+  await shop.logIn('ada');
+  await shop.addMember('bob');
+  await shop.submit('Boots');
+  await shop.shows(/Shipped: Boots/);
+  await shop.submit('Whiteboard');
+  await shop.shows(/Whiteboard/);
+  const { data } = await shop.page.call('Page.captureScreenshot');
+  writeFileSync(join(folder ?? images, 'template.png'), Buffer.from(data, 'base64'));
+}
+
 /** Runs one scenario in its own browser, and stops everything that it started. */
 async function run(scenario) {
   try {
@@ -305,3 +323,4 @@ async function run(scenario) {
 if (folder !== undefined) mkdirSync(folder, { recursive: true });
 if (chosen(views).length > 0) await run(takeDispatcher);
 if (folder !== undefined && chosen(clusterViews).length > 0) await run(takeCluster);
+if (chosen({ template: '' }).length > 0) await run(takeTemplate);

@@ -51,7 +51,7 @@ export function Teams() {
       )}
       <section id="new-team">
         <h2>New team</h2>
-        <Form id="create" label="Name" button="Create" command={create} send={createAndOpen} />
+        <Form id="create" label="Team name" button="Create" command={create} send={createAndOpen} />
       </section>
     </>
   );
