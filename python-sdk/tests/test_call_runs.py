@@ -177,3 +177,20 @@ async def test_an_empty_tombstone_does_not_count_as_a_response_before_a_hidden_o
 
         with pytest.raises(TrunklineError, match="COMPLETED"):
             await client.request(PLAIN)
+
+
+@in_loop
+async def test_closing_the_client_does_not_make_an_intermediate_response_the_answer(address, n):
+    async def progress():
+        yield "half"
+        await asyncio.Future()
+
+    async with trunkline.connect(address) as provider, trunkline.connect(address) as client:
+        call = asyncio.create_task(client.request(PLAIN + n))
+        session = client._router.requests.session
+        provider.provide(PLAIN + n)(progress)
+        await until(lambda: session.arrived > 0)
+        await asyncio.sleep(0)
+        await client.close()
+        with pytest.raises(TrunklineError, match="CLOSED"):
+            await call

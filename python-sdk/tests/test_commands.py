@@ -17,7 +17,7 @@ from trunkline import _payloads as payloads
 from trunkline._connection import Attempt
 from trunkline._content import FINAL, Content
 from trunkline._secret import Secret
-from trunkline._threads import Worker
+from trunkline._thread_pool import PooledThread
 from trunkline._version import VERSION
 from trunkline._wire import NO_ROUTE, Frame, Route, Type, encode_message, split_batch
 
@@ -181,7 +181,7 @@ async def test_scripted_commands_do_not_wait_for_a_cleanup(monkeypatch):
 @pytest.mark.parametrize("is_generator", [False, True])
 @in_loop
 async def test_scripted_commands_start_in_order_although_a_thread_is_late(monkeypatch, request, is_generator):
-    runs, numbers, last, run = [], itertools.count(1), threading.Event(), Worker._run
+    runs, numbers, last, run = [], itertools.count(1), threading.Event(), PooledThread._run
 
     def late(worker):
         if (number := next(numbers)) == 1:
@@ -200,7 +200,7 @@ async def test_scripted_commands_start_in_order_although_a_thread_is_late(monkey
     interval = sys.getswitchinterval()
     request.addfinalizer(lambda: sys.setswitchinterval(interval))
     sys.setswitchinterval(PATIENCE)
-    monkeypatch.setattr(Worker, "_run", late)
+    monkeypatch.setattr(PooledThread, "_run", late)
     async with offline_client() as client:
         script = Script(client)
         client.provide(ORDERS)(generator if is_generator else plain)

@@ -16,18 +16,24 @@ class Cancellation:
     """Is set when the stream of a provider's handler has ended for any reason. Any thread may use it."""
 
     def __init__(self) -> None:
-        self._event = threading.Event()
+        self._is_set = False
+        # Is created for the first wait, which few handlers make.
+        self._event: threading.Event | None = None
         self._lock = threading.Lock()
         self._callbacks: list[Callable[[], object]] = []
         # The tasks that read subscriptions for the handler's thread. They may belong to the loops of other clients.
         self._reads: set[asyncio.Task[Any]] = set()
 
     def is_set(self) -> bool:
-        return self._event.is_set()
+        return self._is_set
 
     def wait(self, timeout: float | None = None) -> bool:
         """Blocks like `time.sleep`, but returns `True` as soon as the stream has ended."""
-        return self._event.wait(timeout)
+        with self._lock:
+            if self._is_set:
+                return True
+            event = self._event = self._event or threading.Event()
+        return event.wait(timeout)
 
     def add_callback(self, callback: Callable[[], object]) -> None:
         """Calls a plain function in another thread when the stream ends, or at once if it has ended.
@@ -44,7 +50,9 @@ class Cancellation:
     def _set(self) -> list[Callable[[], object]]:
         """Returns the callbacks that are due."""
         with self._lock:
-            self._event.set()
+            self._is_set = True
+            if self._event is not None:
+                self._event.set()
             callbacks, self._callbacks = self._callbacks, []
             for task in self._reads:
                 with contextlib.suppress(RuntimeError):
@@ -56,7 +64,10 @@ current: contextvars.ContextVar[Cancellation | None] = contextvars.ContextVar("t
 
 
 def cancellation() -> Cancellation:
-    """Returns the `Cancellation` of the provider's handler that is running."""
+    """Returns the `Cancellation` of the provider's handler that is running.
+
+    Once it is set, waiting for a blocking subscription, table or consumer raises `asyncio.CancelledError`.
+    """
     if (found := current.get()) is None:
         raise TrunklineError("STATE_INVALID", "cancellation() can be called only in the handler of a service")
     return found

@@ -79,6 +79,10 @@ class Cleanups:
         self._stale_after = STALE_AFTER if reports_stale else None
         self._stopping: dict[Request, set[_Stopping]] = {}
 
+    @property
+    def has_stopping(self) -> bool:
+        return bool(self._stopping)
+
     def on_stopping(self, upstream: "Upstream") -> None:
         def forget(_: object) -> None:
             same.remove(stopping)

@@ -7,9 +7,11 @@ from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from typing import Any, Self, TypeVar, Unpack, overload
 
 from . import _payloads as payloads
+from ._calls import Call
 from ._commands import Command
 from ._connection import Connection, ConnectionState, ConnectOptions
 from ._consuming import Consumer, QueueMessage, check_handler
+from ._deadlines import Deadlines
 from ._deliveries import ConsumeOptions, Deliveries
 from ._errors import TrunklineError, check_keywords, check_listener, check_timeout, log, timed_out, warn_once
 from ._handlers import DEFAULT_RERUN, Handler, QueryOptions, query_options
@@ -25,9 +27,10 @@ from ._queues import Queues
 from ._requests import RequestTable
 from ._session import Session, decode
 from ._stopping import Stopping
-from ._subscribing import Call, Stream, SubscribeOptions, Subscription
+from ._subscribing import Stream, SubscribeOptions, Subscription
 from ._table_state import TableOptions, TableState
 from ._tables import Table
+from ._thread_pool import end_idle_threads
 from ._threads import OptionalWait
 from ._wire import NO_SERVICE, Frame, Run, Type
 
@@ -39,6 +42,7 @@ DEFAULT_REQUEST_TIMEOUT = 30
 # @limit Wait in `close` for a cancelled task, a cancellation callback or a closing generator | {seconds} | `close`
 # returns.
 CLEANUP_TIMEOUT = 5
+_PROVIDER_TYPES = frozenset([Type.REQUEST, Type.PROBE, Type.CANCEL])
 
 
 class Router:
@@ -114,7 +118,9 @@ class Router:
     def on_message(self, item: Frame | Run) -> None:
         if isinstance(item, Run):
             self.requests.on_run(item)
-        elif item.type in (Type.REQUEST, Type.PROBE, Type.CANCEL):
+        elif item.type == Type.ACCEPTED:
+            self.requests.on_frame(item)
+        elif item.type in _PROVIDER_TYPES:
             self.provider.on_frame(item)
         elif item.type in (Type.OUTDATED, Type.FLUSH):
             self.provider.on_query_frame(item)
@@ -154,6 +160,7 @@ class Client:
         self._router = Router(options, blocking=blocking)
         self._connection = Connection(self._router, address, options)
         self._owner = self._router.owner
+        self._deadlines = Deadlines()
         self._stop_task: asyncio.Task[None] | None = None
 
     @property
@@ -177,7 +184,10 @@ class Client:
             raise self._router.failure or TrunklineError._of_call("CLOSED", "the client was closed")
 
     def subscribe(self, code: int, params: object = None, **options: Unpack[SubscribeOptions]) -> Subscription:
-        """Subscribes to a service. Subscriptions with equal `code` and `params` share one stream at the provider."""
+        """Subscribes to a service. Subscriptions with equal `code` and `params` share one stream at the provider.
+
+        `None` means no params, `bytes` are sent unchanged, and other values as canonical JSON, in which 1.0 equals 1.
+        """
         return Subscription(self._open_stream(code, params, options))
 
     def _open_stream(self, code: int, params: object, options: SubscribeOptions) -> Stream:
@@ -203,6 +213,10 @@ class Client:
         """Returns a mapping from each key of a stream to its latest value, which loads in the background.
 
         The service needs `"keep": "lastPerKey"`. `decode` converts a message to its value, by default with `json()`.
+        It runs in the event loop and must not block. If it raises, the table omits the key and is `stale` until the
+        key is replaced or deleted, and a stream that completes meanwhile ends the table with BODY_INVALID.
+
+        An unchanged value keeps its identity through a reload if it consists of built-in types and models.
         """
         return Table(self._open_table(code, params, decode, options))
 
@@ -234,23 +248,28 @@ class Client:
         """
         timeout = check_timeout(timeout)
         self._check_open()
-        call = Call(self._router.requests, code, params, execution, trace)
-        try:
-            async with asyncio.timeout(timeout):
-                while True:
-                    self._router.requests.add(call)
-                    if (response := await call.last_response()) is not None:
-                        return response
-                    self._check_open()
-                    call = Call(self._router.requests, code, params, execution, trace)
-        except TimeoutError:
-            call.report_timeout()
-            raise timed_out(f"no final response within {timeout} s: {self._explain(call)}") from None
-        except TrunklineError:
+        left = timeout
+        while True:
+            call = Call(self._router.requests, code, params, execution, trace)
+            deadline = 0 if left is None else self._deadlines.add(left, call.settle)
+            try:
+                self._router.requests.add(call)
+                await call.settled
+                if not call.is_ended:
+                    call.report_timeout()
+                    cause = self._connection.problem if self.address is None else call.explain_delay()
+                    raise timed_out(f"no final response within {timeout} s: {cause}")
+                if (response := call.result()) is not None:
+                    return response
+            except TrunklineError:
+                self._check_open()
+                raise
+            finally:
+                if left is not None:
+                    self._deadlines.remove(left, call.settle)
+                call.close()
             self._check_open()
-            raise
-        finally:
-            call.close()
+            left = None if left is None else deadline - self._owner.loop.time()
 
     async def _run_command(self, attempt: Command, timeout: float | None) -> Message:
         self._check_open()
@@ -260,22 +279,19 @@ class Client:
         self._check_open()
         return await self._router.pusher.push(event, check_timeout(timeout))
 
-    def _explain(self, stream: Stream) -> str:
-        if self.address is None:
-            return self._connection.problem
-        if stream.status.state == "live":
-            return f"the provider of service {stream.code} accepted the request but has not completed it"
-        return stream.status.reason or (
-            "the request is queued at the dispatcher or still running: "
-            f"no provider of service {stream.code} has replied"
-        )
-
     def provide(self, code: int | range, *, raw: bool = False) -> Callable[[Function], Function]:
         """Returns a decorator that registers the handler of a service code, or of a range of codes.
 
         The handler runs once for each distinct request, and is cancelled when the last subscriber leaves. A generator
         yields a stream of responses, and any other function returns one response. The params arrive as keyword
         arguments, or with `raw` as one `Request`. Functions and generators that are not async run in threads.
+
+        A generator's return value is ignored, and an annotation that cannot be resolved is skipped, both with a log
+        line. A `float` parameter may receive an `int`. Of several ranges, the narrowest wins. If a generator's own
+        call of the SDK gets a final refusal, subscribers receive REFUSED without its text.
+
+        A model's validator that receives the raw params can rename or remove one, and then runs a second time. In a
+        response, a dictionary's `SecretStr` fields are masked, but a model's serializers run only for its instances.
         """
         return self._registrar(code_range(code), raw=raw, takes_table=False)
 
@@ -301,6 +317,8 @@ class Client:
         It runs for the first subscriber, after each `invalidate`, and within `rerun` seconds of its last run, unless
         that is `None`. Only the differences are sent. After an exception or 20 seconds, the stream is stale and the
         function is called again with backoff. Refusals work as for `provide_table`.
+
+        A run that takes too long is cancelled, or in a thread, has `cancellation()` set.
         """
         return self._registrar(code_range(code), raw=raw, takes_table=False, query=query_options(key, rerun))
 
@@ -422,6 +440,7 @@ class Client:
             await asyncio.shield(self._connection.close())
             if running := self._router.provider.cleanups.closing(CLEANUP_TIMEOUT) + self._router.listeners.running():
                 await asyncio.wait(running, timeout=CLEANUP_TIMEOUT)
+            end_idle_threads(self._owner.loop)
 
     async def __aenter__(self) -> Self:
         return self
@@ -444,6 +463,9 @@ async def command(
     A retryable error means that the command has not started, and OUTCOME_UNKNOWN that it may have, as when `timeout`
     seconds pass after it was sent. It may also run after a cancellation. `execution` is its key, by default a UUID.
     After the answer, the call waits up to 2 seconds until the client's open queries show the command's effect.
+
+    OUTCOME_UNKNOWN is no `TimeoutError`. OPTION_INVALID means that the service does not serve commands. Python can
+    switch threads before the first statement of a `def` handler, and cannot interrupt it at the deadline.
     """
     if not isinstance(client, Client):
         text = "the client must be from trunkline.connect: use trunkline.sync.command for a blocking one"
@@ -500,5 +522,7 @@ def connect(address: str | Sequence[str], **options: Unpack[ConnectOptions]) -> 
     """Connects to a dispatcher, or to the first of several addresses that answers.
 
     An address has the form `tcp://HOST:PORT`, `ipc://PATH`, `ws://HOST:PORT/PATH` or `wss://HOST:PORT/PATH`.
+    The default path is `/trunkline`. Listeners are plain or async functions, and run one at a time, in order: in the
+    event loop, or for a blocking client's plain functions, in a thread. Their exceptions are logged.
     """
     return Connecting(Client(address, options))

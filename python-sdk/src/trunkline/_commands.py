@@ -2,18 +2,17 @@
 
 import asyncio
 import contextvars
-import dataclasses
 import uuid
 from collections.abc import Callable
 
 from . import _payloads as payloads
+from ._calls import check_execution
 from ._content import FINAL
 from ._errors import MAX_U32, TrunklineError, check_integer, timed_out
 from ._messages import Message
 from ._params import encode_params
 from ._requests import Reader, RequestTable
 from ._session import Session, decode
-from ._subscribing import check_execution
 from ._trace import trace_fields, with_trace
 from ._wire import Frame, Route, Run, Type
 
@@ -21,7 +20,10 @@ current: contextvars.ContextVar[str | None] = contextvars.ContextVar("trunkline.
 
 
 def execution() -> str | None:
-    """Returns the key of the command that the running handler serves, or `None` for anything but a command."""
+    """Returns the key of the command that the running handler serves, or `None` for anything but a command.
+
+    The key is in a context variable, so it reaches the handler's tasks and `asyncio.to_thread`, but not other threads.
+    """
     return current.get()
 
 
@@ -79,7 +81,7 @@ class Command(Reader):
 
     def request(self, session: Session) -> payloads.Request:
         self._session = session
-        request = dataclasses.replace(self._request, request=self.id, origin=self.origin)
+        request = self._request.replace(request=self.id, origin=self.origin)
         return with_trace(request, self._trace, session) if self._trace else request
 
     def on_refused(self, error: TrunklineError) -> None:

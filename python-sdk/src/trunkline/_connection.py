@@ -64,7 +64,7 @@ class ConnectOptions(TypedDict, total=False):
     shuffle: bool
     """Tries the addresses in random order, which spreads clients over a cluster."""
     attempt_timeout: float
-    """Seconds to try one address. Default: 2, or 10 if there is only one address."""
+    """Seconds to try one address. Default: 2, or 10 if there is only one address. It grows for a silent one."""
     ssl: SSLContext | None
     """TLS settings, which require that every address is `wss://`. Default: the system's certificate authorities."""
     heartbeat: float

@@ -72,6 +72,7 @@ class QueueMessage(DeliveredMessage):
 
     The methods raise NOT_HELD if the message has returned to the queue or is already settled, and DISCONNECTED if the
     session ends before the dispatcher has replied. Only `ack` still succeeds after the acknowledgement timeout.
+    The message is pickled as a plain `Message`.
     """
 
     __slots__ = ("_aborted",)
@@ -106,7 +107,7 @@ def check_handler(handler: Callable[..., object]) -> None:
 
 def check_result(result: object) -> None:
     """Rejects a generator that a wrapper has returned, because its message would be acknowledged unprocessed."""
-    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+    if result is not None and (inspect.isgenerator(result) or inspect.isasyncgen(result)):
         raise TrunklineError._of_call("OPTION_INVALID", "the handler of a queue must not be a generator")
 
 
@@ -152,7 +153,8 @@ class Consumer:
     """Reads a queue with `run` or with `async for`. Leaving `async with` returns the unsettled messages to the group.
 
     A loop must call `ack` or `nack` on each message. Leaving the loop rejects its current message if that is unsettled.
-    Inside `async with`, the message can be settled until the next loop starts.
+    Inside `async with`, the message can be settled until the next loop starts. Without that block, leaving the loop
+    stops the consumer gracefully, and a later read opens it again.
     """
 
     def __init__(self, source: Deliveries) -> None:

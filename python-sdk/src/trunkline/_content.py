@@ -47,7 +47,7 @@ class Meta:
 
 def encode_body(body: object) -> tuple[int, bytes]:
     """Returns the flags and bytes of a body: `None` is empty, a string is UTF-8, and other values are JSON."""
-    if isinstance(body, bytes | bytearray | memoryview):
+    if isinstance(body, (bytes, bytearray, memoryview)):
         return 0, bytes(body)
     if body is None:
         return 0, b""
@@ -74,11 +74,11 @@ def _to_plain(value: object) -> object:
     if isinstance(value, float) and not math.isfinite(value):
         warn_once("a body contains NaN or an infinity, which JSON lacks: it is sent as null")
         return None
-    if value is None or isinstance(value, str | int | float):
+    if value is None or isinstance(value, (str, int, float)):
         return value
     if isinstance(value, dict):
         return {key: _to_plain(each) for key, each in with_json_keys(value).items()}
-    if isinstance(value, list | tuple):
+    if isinstance(value, (list, tuple)):
         return [_to_plain(each) for each in value]
     return _to_plain(to_json(value))
 
@@ -116,7 +116,7 @@ def _encode_value(name: str, value: object) -> bytes:
         return bytes_field(1, check_text(f"the attribute {name!r}", value, "META_INVALID").encode())
     if isinstance(value, bool):
         return varint_field(5, value)
-    if isinstance(value, bytes | bytearray | memoryview):
+    if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes_field(6, bytes(value))
     if isinstance(value, float):
         # Every number has one encoding, so 100.0 is sent as the integer 100 (M-7).

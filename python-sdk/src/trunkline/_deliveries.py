@@ -1,7 +1,6 @@
 """The protocol state of a queue consumer (PROTOCOL.md §17.2 and §18.3)."""
 
 import asyncio
-import dataclasses
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -26,11 +25,12 @@ from ._errors import (
 )
 from ._failures import describe, describe_permanent, is_permanent
 from ._messages import After, Gap, Message
+from ._receiver import HISTORY_LOST
 from ._requests import Reader, RequestTable, pairs
 from ._resume_position import ResumePosition
 from ._session import Session, decode
 from ._settlements import ACK, ENDED, LATE_ACK, Settlement, Settlements
-from ._subscribing import HISTORY_LOST, start_after
+from ._subscribing import start_after
 from ._wire import Frame, Route, Run, Type
 
 MAX_WINDOW = 65_536
@@ -55,7 +55,10 @@ class ConsumeOptions(TypedDict, total=False):
     ack_timeout: float
     """Seconds allowed for each message from the start of its processing. Default: the queue's `ackTimeout`."""
     on_gap: Callable[[Gap], object] | None
-    """Is called when the queue has dropped messages before this consumer received them."""
+    """Is called when the queue has dropped messages before this consumer received them, or a recording has missed some.
+
+    The next message of a recording waits up to a second for it.
+    """
 
 
 @dataclass(slots=True, eq=False)
@@ -177,7 +180,7 @@ class Deliveries(Reader):
         self._options = options
 
     def request(self, session: Session) -> payloads.Request:
-        request = dataclasses.replace(self._request, request=self.id)
+        request = self._request.replace(request=self.id)
         if self._position is not None:
             request.start = payloads.Start(payloads.AFTER, self._position.request(), self._position.epoch)
         return request
@@ -189,7 +192,7 @@ class Deliveries(Reader):
         self.table.owner.check()
         if monotonic() > self.turn.ends_at:
             await self.turn.next()
-        while self._follows_gap() or not self._waiting or self._settlements is None or self.is_stopping:
+        while (settlements := self._line_if_ready()) is None:
             if self._follows_gap():
                 await self._report_next_gap()
                 continue
@@ -209,13 +212,29 @@ class Deliveries(Reader):
                 raise timed_out(f"no message from queue {self.code} arrived in time") from None
             finally:
                 self._idle -= 1
-        delivery = self._begin(self._settlements)
+        delivery = self._begin(settlements)
         # The application may block the event loop or end the process, and the dispatcher would then blame the previous
         # message. A burst shares one write, so its messages can be blamed wrongly, but only on their first delivery.
         if monotonic() >= self._burst_ends_at or delivery.message._has(REDELIVERED):
-            self._settlements.flush()
+            settlements.flush()
         self._burst_ends_at = monotonic() + BURST_GAP
         return delivery
+
+    def conclude_and_take(self, delivery: Delivery, error: BaseException | None) -> Delivery | None:
+        """Like `conclude`, and then `take` if that need not wait. Both are reported before this method returns."""
+        if (settlements := self._line_if_ready()) is None:
+            self.conclude(delivery, error)
+            return None
+        settlements.hold()
+        try:
+            self.conclude(delivery, error)
+            return self._begin(settlements)
+        finally:
+            settlements.flush()
+
+    def _line_if_ready(self) -> Settlements | None:
+        """Returns nothing unless a delivery can begin."""
+        return self._settlements if self._waiting and not (self.is_stopping or self._follows_gap()) else None
 
     def _follows_gap(self) -> bool:
         return bool(self._gaps) and (not self._waiting or self._gaps[0][0] < self._waiting[0].index)

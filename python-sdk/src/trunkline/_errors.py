@@ -70,7 +70,7 @@ class PermanentError(Exception):
     """Raise this error from a queue handler if no retry can succeed.
 
     The message becomes a dead letter at once, with the error's text as its reason. In a loop, call
-    `message.nack(permanent=True)` instead.
+    `message.nack(permanent=True)` instead. An exception group counts if it contains nothing but such errors.
     """
 
     # Identifies the class across copies of the package, such as one that a library has vendored.
@@ -106,7 +106,7 @@ def check_integer(name: str, value: object, low: int, high: int) -> int:
 
 
 def check_seconds(name: str, value: object, low: float = 0, high: float = MAX_SECONDS) -> float:
-    if isinstance(value, int | float) and not isinstance(value, bool) and low <= value <= high:
+    if isinstance(value, (int, float)) and not isinstance(value, bool) and low <= value <= high:
         return value
     raise TrunklineError._of_call(
         "OPTION_INVALID", f"{name} must be a number of seconds from {low} to {high}, not {value!r}"

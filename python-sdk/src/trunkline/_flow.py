@@ -60,7 +60,8 @@ class FlowControl:
     def forget(self, backlog: Backlog) -> None:
         """Returns the credit of an ended request, because the application may never read its remaining messages."""
         backlog.is_throttled = False
-        self.release(backlog, backlog.size)
+        if backlog.size > 0:
+            self.release(backlog, backlog.size)
         backlog.is_forgotten = True
 
     def stop(self, backlog: Backlog) -> None:

@@ -9,19 +9,11 @@ from typing import Annotated, Any, get_origin
 
 from . import _pydantic
 from ._annotations import bound_keywords, parameter_types, signature_of
+from ._converters import from_json, warn_if_unconverted
 from ._errors import TrunklineError, check_callable, check_seconds, invalid_param, is_async, read_flag, warn_once
 from ._messages import Request
 from ._mismatch import MismatchError
-from ._models import (
-    field_names,
-    fits_outermost,
-    from_json,
-    has_model,
-    has_typed_collection,
-    ignored_fields,
-    is_union,
-    warn_if_unconverted,
-)
+from ._models import field_names, has_model, has_typed_collection, ignored_fields, is_union, outermost_check
 from ._undeclared import UndeclaredFields
 
 # Default and least interval of a query's safety rerun, in seconds.
@@ -81,6 +73,8 @@ class Handler:
         self._signature = signature.replace(parameters=free)
         parameters = self._signature.parameters
         named = {name: each for name, each in parameters.items() if each.kind in _NAMED}
+        self._names = named.keys()
+        self._required = {name for name, each in named.items() if each.default is each.empty}
         try:
             self._signature.bind(None) if raw else self._signature.bind(**named)
         except TypeError as error:
@@ -105,6 +99,7 @@ class Handler:
             if field.metadata:
                 self._hints[name] = Annotated[self._hints.get(name, Any), *field.metadata]
         self._converted = {name for name, hint in self._hints.items() if has_model(hint)}
+        self._checks = {name: outermost_check(hint) for name, hint in self._hints.items()}
         self._collections = {name for name, hint in self._hints.items() if has_typed_collection(hint)}
         # The only parameter receives all params if its type is a dataclass or a Pydantic model.
         self._model = next(iter(self._hints), None) if len(parameters) == 1 else None
@@ -124,20 +119,24 @@ class Handler:
         if self._model is not None and self._is_whole_model(self._model, params):
             model = self._to_model(self._model, params, is_per_user=is_per_user)
             return functools.partial(self._function, **{self._model: model}), model
-        params = {self._aliases.get(name, name): value for name, value in params.items()}
+        if self._aliases:
+            params = {self._aliases.get(name, name): value for name, value in params.items()}
         if reserved := self._reserved.intersection(params):
             raise TrunklineError("PARAMS_INVALID", f"got an unexpected keyword argument {min(reserved)!r}")
-        try:
-            self._signature.bind(**params)
-        except TypeError as error:
-            raise TrunklineError("PARAMS_INVALID", str(error)) from None
-        defaults = {name: self._default_of(name) for name in self._fields if name not in params}
+        if not self._required <= params.keys() <= self._names:
+            try:
+                self._signature.bind(**params)
+            except TypeError as error:
+                raise TrunklineError("PARAMS_INVALID", str(error)) from None
+        defaults = self._fields and {name: self._default_of(name) for name in self._fields if name not in params}
         arguments = {name: self._check(name, value) for name, value in params.items()}
         for name in self._converted.intersection(params):
             self.undeclared.check_param(name, self._hints[name], params[name])
         arguments |= defaults
-        aliased = {alias: arguments[name] for alias, name in self._aliases.items() if name in arguments}
-        return functools.partial(self._function, **arguments), arguments | aliased
+        call = functools.partial(self._function, **arguments)
+        if self._aliases:
+            arguments |= {alias: arguments[name] for alias, name in self._aliases.items() if name in arguments}
+        return call, arguments
 
     def _default_of(self, name: str) -> object:
         if self._fields[name].is_required():
@@ -170,7 +169,7 @@ class Handler:
     def _check(self, name: str, value: object) -> object:
         if name in self._converted:
             return self._convert(name, value, (name,))
-        if name in self._hints and not fits_outermost(value, self._hints[name]):
+        if name in self._checks and not self._checks[name](value):
             expected = inspect.formatannotation(self._hints[name])
             problem = f"must be of type {expected}"
             raise invalid_param(f"the param {name!r} {problem}", (name,), problem)

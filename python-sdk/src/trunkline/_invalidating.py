@@ -1,12 +1,14 @@
 """Sends invalidations, and repeats each until a dispatcher has confirmed it (PROTOCOL.md §53.1)."""
 
 import asyncio
+import functools
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from time import monotonic
 
 from . import _payloads as payloads
+from ._deadlines import Deadlines
 from ._errors import MAX_U32, TrunklineError, check_integer, log
 from ._params import encode_params, encode_stated_params
 from ._session import Session, decode
@@ -31,8 +33,9 @@ class _Pending:
     code: int
     number: int
     fields: payloads.Invalidation
-    result: asyncio.Future[bool]
-    timer: asyncio.TimerHandle
+    review: Callable[[], None]
+    # Each caller has its own future, because cancelling one must not affect the others. `None` once they are resolved.
+    callers: list[asyncio.Future[bool]] | None
     # The time of the attempt that has no answer yet.
     sent_at: float | None = None
 
@@ -42,8 +45,10 @@ class _Pending:
         return self.code, self.fields.params
 
     def resolve(self, is_confirmed: bool) -> None:
-        if not self.result.done():
-            self.result.set_result(is_confirmed)
+        for each in self.callers or ():
+            if not each.done():
+                each.set_result(is_confirmed)
+        self.callers = None
 
 
 class Invalidator:
@@ -52,6 +57,7 @@ class Invalidator:
         self._pending: dict[int, _Pending] = {}
         self._unsent: dict[tuple[int, bytes], _Pending] = {}
         self._last_number = 0
+        self._reviews = Deadlines()
         # Whether a delay has been logged since the last confirmation.
         self._is_failing = False
 
@@ -66,7 +72,10 @@ class Invalidator:
         # An application may seed `random` equally in several processes.
         fields = payloads.Invalidation(b"" if is_all else encoded, is_all, secrets.randbits(53))
         # The change has happened, so the invalidation outlasts a caller that is cancelled.
-        return await asyncio.shield(self._add(code, fields).result)
+        if (callers := self._add(code, fields).callers) is None:
+            return False
+        callers.append(confirmed := asyncio.get_running_loop().create_future())
+        return await confirmed
 
     def _add(self, code: int, fields: payloads.Invalidation) -> _Pending:
         if (equal := self._unsent.get((code, fields.params))) is not None:
@@ -74,9 +83,8 @@ class Invalidator:
             equal.fields.id = fields.id
             return equal
         number = self._last_number = self._last_number + 1
-        loop = asyncio.get_running_loop()
-        timer = loop.call_later(PATIENCE, self._review, number)
-        pending = self._pending[number] = _Pending(code, number, fields, loop.create_future(), timer)
+        pending = self._pending[number] = _Pending(code, number, fields, functools.partial(self._review, number), [])
+        self._reviews.add(PATIENCE, pending.review)
         # At the limit, it waits for its timer, so that those which follow are merged with it.
         if len(self._pending) > MAX_PENDING:
             self._hold(pending)
@@ -89,11 +97,11 @@ class Invalidator:
             self._hold(pending)
             return
         self._stop_merging(pending)
-        fields = pending.fields
-        if HEADER_BYTES + len(fields.encode()) > self._session.peer.max_message:
-            fields = payloads.Invalidation(all=True, id=fields.id)
+        encoded = pending.fields.encode()
+        if HEADER_BYTES + len(encoded) > self._session.peer.max_message:
+            encoded = payloads.Invalidation(all=True, id=pending.fields.id).encode()
         pending.sent_at = monotonic()
-        self._session.send(Type.INVALIDATE, fields, Route(pending.code, sequence=pending.number))
+        self._session.send_encoded(Type.INVALIDATE, encoded, Route(pending.code, 0, pending.number))
 
     def _hold(self, pending: _Pending) -> None:
         """Keeps an invalidation for its next attempt."""
@@ -109,7 +117,7 @@ class Invalidator:
         pending = self._pending[number]
         pending.resolve(False)
         self._report_delay(pending.code, "no dispatcher has confirmed it within a second")
-        pending.timer = asyncio.get_running_loop().call_later(PATIENCE, self._review, number)
+        self._reviews.add(PATIENCE, pending.review)
         if pending.sent_at is None or monotonic() - pending.sent_at >= REPEAT_AFTER:
             self._send(pending)
 
@@ -127,7 +135,7 @@ class Invalidator:
         self._finish(pending, is_confirmed=not end.code)
 
     def _finish(self, pending: _Pending, *, is_confirmed: bool) -> None:
-        pending.timer.cancel()
+        self._reviews.remove(PATIENCE, pending.review)
         del self._pending[pending.number]
         self._stop_merging(pending)
         pending.resolve(is_confirmed)

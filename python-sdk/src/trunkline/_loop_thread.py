@@ -1,11 +1,10 @@
 """The event loop behind a blocking client. It has its own thread, so heartbeats continue while the caller works."""
 
 import asyncio
-import concurrent.futures
 import os
 import threading
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 from . import _cancellation
 from ._errors import TrunklineError, log
@@ -21,6 +20,58 @@ class LoopStoppedError(TrunklineError):
 
     def __init__(self) -> None:
         super().__init__("CLOSED", "the client was closed")
+
+
+class _Crossing(Generic[T]):
+    """One call from a thread into the loop. Unlike `asyncio.run_coroutine_threadsafe`, it can do without a task."""
+
+    _result: T
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        function: Callable[[], Awaitable[T]],
+        at_once: Callable[[], T | None] | None,
+    ) -> None:
+        self._loop, self._function, self._at_once = loop, function, at_once
+        self._task: asyncio.Task[T] | None = None
+        self._error: BaseException | None = None
+        self.done = threading.Lock()
+        self.done.acquire()
+
+    def start(self) -> None:
+        try:
+            if self._at_once is None or (result := self._at_once()) is None:
+                self._task = self._loop.create_task(self._run())
+                self._task.add_done_callback(self._on_done)
+                return
+            self._result = result
+        except BaseException as error:
+            self._error = error
+        self.done.release()
+
+    async def _run(self) -> T:
+        return await self._function()
+
+    def _on_done(self, task: asyncio.Task[T]) -> None:
+        self._task = None
+        self._error = LoopStoppedError() if task.cancelled() else task.exception()
+        if self._error is None:
+            self._result = task.result()
+        self.done.release()
+
+    def cancel(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def take_result(self) -> T:
+        if self._error is None:
+            return self._result
+        try:
+            raise self._error
+        finally:
+            # The traceback refers to this object, and a cycle would keep the caller's iterators alive.
+            self._error = None
 
 
 class LoopThread:
@@ -51,36 +102,32 @@ class LoopThread:
                 "STATE_INVALID", "an async handler cannot use a blocking client: use a plain function"
             )
 
-    def wait(self, function: Callable[[], Awaitable[T]]) -> T:
-        """Runs an asynchronous function in the loop and returns its result. Ctrl-C cancels the function."""
+    def wait(self, function: Callable[[], Awaitable[T]], at_once: Callable[[], T | None] | None = None) -> T:
+        """Runs an asynchronous function in the loop and returns its result. Ctrl-C cancels the function.
+
+        `at_once` runs first, and a result other than `None` replaces that of the function. This takes no task.
+        """
         self.check_caller()
-
-        async def run() -> T:
-            return await function()
-
+        crossing = _Crossing(self._loop, function, at_once)
         with self._lock:
             if self._is_stopped:
                 raise LoopStoppedError
-            future = asyncio.run_coroutine_threadsafe(run(), self._loop)
+            self._loop.call_soon_threadsafe(crossing.start)
         try:
-            while True:
-                try:
-                    # Windows cannot interrupt a wait that has no timeout.
-                    future.exception(timeout=1)
-                except TimeoutError:
-                    continue
-                return future.result()
-        except concurrent.futures.CancelledError:
-            raise LoopStoppedError from None
-        finally:
-            future.cancel()
+            # Windows cannot interrupt a wait that has no timeout.
+            while not crossing.done.acquire(timeout=1):
+                pass
+        except BaseException:
+            self.post(crossing.cancel)
+            raise
+        return crossing.take_result()
 
-    def read(self, function: Callable[[], Awaitable[T]]) -> T:
+    def read(self, function: Callable[[], Awaitable[T]], at_once: Callable[[], T | None] | None = None) -> T:
         """Like `wait`, but raises CancelledError in a provider's handler whose stream has ended."""
         if (handler := _cancellation.current.get()) is None:
-            return self.wait(function)
+            return self.wait(function, at_once)
         try:
-            return self.wait(lambda: _cancellation.unless_cancelled(handler, function))
+            return self.wait(lambda: _cancellation.unless_cancelled(handler, function), at_once)
         except LoopStoppedError:
             if handler.is_set():
                 raise asyncio.CancelledError from None

@@ -3,19 +3,21 @@
 import json
 import math
 from collections.abc import Mapping
+from json.encoder import encode_basestring
 from typing import Any, NoReturn
 
 from ._errors import TrunklineError
 from ._models import to_json, with_json_keys
 
 MAX_DEPTH = 64
+_STRINGS = frozenset([str])
 
 
 def encode_params(params: object) -> bytes:
     """Returns the bytes that identify a request. `None` means no params, and bytes are used unchanged."""
     if params is None:
         return b""
-    if isinstance(params, bytes | bytearray | memoryview):
+    if isinstance(params, (bytes, bytearray, memoryview)):
         return bytes(params)
     try:
         return _canonical(params, 0).encode()
@@ -43,7 +45,7 @@ def decode_params(params: bytes) -> Any:
     if not params:
         return None
     try:
-        return json.loads(params.decode(), parse_constant=_reject_constant, parse_float=_finite_float)
+        return _decode(params.decode())
     except (ValueError, RecursionError) as error:
         raise TrunklineError("PARAMS_INVALID", f"the params are not JSON: {error}") from None
 
@@ -59,14 +61,34 @@ def _finite_float(literal: str) -> float:
     return value
 
 
+_decode = json.JSONDecoder(parse_constant=_reject_constant, parse_float=_finite_float).decode
+_scalar = json.JSONEncoder(ensure_ascii=False).encode
+
+
 def _canonical(value: object, depth: int) -> str:
+    if type(value) is str:
+        return encode_basestring(value)
+    if type(value) is int:
+        return repr(value)
+    if type(value) is dict and depth < MAX_DEPTH and _has_ascii_names(value):
+        fields = [f"{encode_basestring(name)}:{_canonical(value[name], depth + 1)}" for name in sorted(value)]
+        return "{" + ",".join(fields) + "}"
+    return _canonical_other(value, depth)
+
+
+def _has_ascii_names(fields: dict[Any, object]) -> bool:
+    """Such names need no conversion, and sort alike by code points and by UTF-16 code units."""
+    return _STRINGS.issuperset(map(type, fields)) and "".join(fields).isascii()
+
+
+def _canonical_other(value: object, depth: int) -> str:
     if isinstance(value, float):
         return _number(value)
-    if value is None or isinstance(value, str | int):
-        return json.dumps(value, ensure_ascii=False)
+    if value is None or isinstance(value, (str, int)):
+        return _scalar(value)
     if depth == MAX_DEPTH:
         raise ValueError(f"they are circular or nested deeper than {MAX_DEPTH} levels")
-    if isinstance(value, list | tuple):
+    if isinstance(value, (list, tuple)):
         return "[" + ",".join(_canonical(element, depth + 1) for element in value) + "]"
     if isinstance(value, Mapping):
         fields = {_name(key): each for key, each in with_json_keys(value).items()}
@@ -79,7 +101,7 @@ def _canonical(value: object, depth: int) -> str:
 
 def _name(key: object) -> str:
     """JSON has only string keys, so the key 1 is written as "1", as in a body."""
-    if key is not None and not isinstance(key, str | int | float):
+    if key is not None and not isinstance(key, (str, int, float)):
         raise ValueError(f"the field name {key!r} is not a string or a number")
     return key if isinstance(key, str) else _canonical(key, 0)
 

@@ -3,13 +3,18 @@
 import dataclasses
 import functools
 from collections.abc import Callable, Iterator
-from typing import Any, Self, get_args, get_origin
+from itertools import compress
+from typing import Any, NamedTuple, Self, get_args, get_origin
 
 VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
-_Schema = dict[int, tuple[str, Any, bool]]
+_WIRE_TYPES = frozenset([VARINT, FIXED64, BYTES, FIXED32])
+_WITH_VARINT = frozenset([VARINT, BYTES])
+_ONE_BYTE = [bytes([each]) for each in range(128)]
 
 
 def varint(value: int) -> bytes:
+    if value < 128:
+        return _ONE_BYTE[value]
     out = bytearray()
     while value > 127:
         out.append(value & 127 | 128)
@@ -48,18 +53,21 @@ def _read_varint(data: bytes, at: int) -> tuple[int, int]:
 
 def read_fields(data: bytes) -> Iterator[tuple[int, int, Any]]:
     """Yields the number, wire type and value of each field. The value is an integer for VARINT, otherwise bytes."""
-    at = 0
-    while at < len(data):
-        tag, at = _read_varint(data, at)
+    at, end = 0, len(data)
+    while at < end:
+        # Most varints have one byte, and reading those here halves the time.
+        tag, at = (data[at], at + 1) if data[at] < 128 else _read_varint(data, at)
         number, kind = tag >> 3, tag & 7
-        if number == 0 or kind not in (VARINT, FIXED64, BYTES, FIXED32):
+        if number == 0 or kind not in _WIRE_TYPES:
             raise ValueError(f"the field tag {tag} is invalid")
-        if kind == VARINT:
-            value, at = _read_varint(data, at)
-            yield number, kind, value
-            continue
-        length, at = _read_varint(data, at) if kind == BYTES else (8 if kind == FIXED64 else 4, at)
-        if at + length > len(data):
+        if kind in _WITH_VARINT:
+            length, at = (data[at], at + 1) if at < end and data[at] < 128 else _read_varint(data, at)
+            if kind == VARINT:
+                yield number, kind, length
+                continue
+        else:
+            length = 8 if kind == FIXED64 else 4
+        if at + length > end:
             raise ValueError(f"field {number} is truncated")
         yield number, kind, data[at : at + length]
         at += length
@@ -72,62 +80,89 @@ class Payload:
     """
 
     def encode(self) -> bytes:
-        parts = []
-        for number, (name, kind, repeated) in _schema(type(self)).items():
-            value = getattr(self, name)
-            if kind == int | None:
-                parts.append(b"" if value is None else varint_field(number, zigzag(value)))
-            elif not value:
-                continue
-            elif repeated and kind is int:
-                parts.append(bytes_field(number, b"".join(map(varint, value))))
-            else:
-                parts += [_encode_field(number, each) for each in (value if repeated else [value])]
-        return b"".join(parts)
+        writers, optional, _ = _codec(type(self))
+        # The constructor sets the attributes in the order of the fields.
+        values = vars(self).values()
+        present = (
+            [each or (each is not None and name in optional) for name, each in vars(self).items()]
+            if optional
+            else values
+        )
+        encoded = b""
+        for write, value in zip(compress(writers, present), compress(values, present), strict=False):
+            encoded += write(value)
+        return encoded
 
     @classmethod
     def decode(cls, data: bytes) -> Self:
-        payload, schema = cls(), _schema(cls)
+        payload, readers = cls(), _codec(cls).readers
         for number, wire_type, raw in read_fields(data):
-            if number not in schema:
+            if number not in readers:
                 continue
-            name, kind, repeated = schema[number]
-            if not repeated:
-                setattr(payload, name, _decode_field(kind, wire_type, raw))
-            elif kind is int and wire_type == BYTES:
+            name, expected, read, is_repeated = readers[number]
+            if wire_type == expected:
+                if is_repeated:
+                    getattr(payload, name).append(read(raw))
+                else:
+                    setattr(payload, name, read(raw))
+            elif is_repeated and wire_type == BYTES:
                 at = 0
                 while at < len(raw):
                     value, at = _read_varint(raw, at)
                     getattr(payload, name).append(value)
             else:
-                getattr(payload, name).append(_decode_field(kind, wire_type, raw))
+                raise ValueError(f"a field has the unexpected wire type {wire_type}")
         return payload
 
+    def replace(self, **changes: Any) -> Self:
+        """Like `dataclasses.replace`, which takes five times as long."""
+        other = object.__new__(type(self))
+        other.__dict__ = vars(self) | changes
+        return other
 
-def _read_schema(payload: Any) -> _Schema:
-    """Maps each field number to the field's name, its element type and whether it is repeated."""
-    schema = {}
+
+class _Codec(NamedTuple):
+    writers: list[Callable[[Any], bytes]]
+    # The names of the fields that are sent although they are 0.
+    optional: set[str]
+    # By field number: the name, the wire type, the conversion, and whether the field is repeated.
+    readers: dict[int, tuple[str, int, Callable[[Any], object], bool]]
+
+
+def _build_codec(payload: Any) -> _Codec:
+    codec = _Codec([], set(), {})
     for number, field in enumerate(dataclasses.fields(payload), 1):
-        repeated = get_origin(field.type) is list
-        is_wrapped = get_args(field.type) and field.type != int | None
-        schema[number] = (field.name, get_args(field.type)[0] if is_wrapped else field.type, repeated)
-    return schema
+        kind: Any = field.type
+        is_repeated = get_origin(kind) is list
+        if kind == int | None:
+            codec.optional.add(field.name)
+        elif get_args(kind):
+            kind = get_args(kind)[0]
+        codec.writers.append(_writer(number, kind, is_repeated=is_repeated))
+        wire_type = VARINT if kind in (int, bool, int | None) else BYTES
+        codec.readers[number] = (field.name, wire_type, _READERS.get(kind) or kind.decode, is_repeated)
+    return codec
 
 
-_schema: Callable[[type], _Schema] = functools.cache(_read_schema)
+_codec: Callable[[type], _Codec] = functools.cache(_build_codec)
+_READERS: dict[object, Callable[[Any], object]] = {
+    int: int,
+    bool: bool,
+    bytes: bytes,
+    str: lambda raw: raw.decode(errors="replace"),
+    int | None: unzigzag,
+}
 
 
-def _encode_field(number: int, value: int | str | bytes | Payload) -> bytes:
-    if isinstance(value, int):
-        return varint_field(number, value)
-    return bytes_field(number, value if isinstance(value, bytes) else value.encode())
-
-
-def _decode_field(kind: Any, wire_type: int, raw: Any) -> object:
-    if wire_type != (VARINT if kind in (int, bool, int | None) else BYTES):
-        raise ValueError(f"a field has the unexpected wire type {wire_type}")
-    if kind is str:
-        return raw.decode(errors="replace")
-    if kind in (int, bool, bytes):
-        return kind(raw)
-    return unzigzag(raw) if kind == int | None else kind.decode(raw)
+def _writer(number: int, kind: Any, *, is_repeated: bool) -> Callable[[Any], bytes]:
+    if is_repeated and kind is int:
+        return lambda values: bytes_field(number, b"".join(map(varint, values)))
+    if is_repeated:
+        write = _writer(number, kind, is_repeated=False)
+        return lambda values: b"".join(map(write, values))
+    if kind == int | None:
+        return lambda value: varint_field(number, zigzag(value))
+    if kind in (int, bool):
+        tag = varint(number << 3)
+        return lambda value: tag + varint(value)
+    return lambda value: bytes_field(number, value if isinstance(value, bytes) else value.encode())

@@ -50,6 +50,8 @@ class ProvidedTable(Generic[Body]):
 
     If the handler's parameter has the type `ProvidedTable[User]`, a row has only the fields that `User` declares.
 
+    A key is a non-empty string, an integer or a UUID. Convert a driver's own row objects with `dict`.
+
     An invalid key or row counts as an exception of the handler. When the call has ended, the methods have no effect,
     except that `replace`, `set` and `delete` raise `CancelledError` in the thread of a blocking handler.
     """
@@ -76,7 +78,7 @@ class ProvidedTable(Generic[Body]):
         self._stop_ended_handler()
         number = self._sender.begin_replace()
         with self._failing(number):
-            given = rows() if callable(rows) and not isinstance(rows, Iterable | Awaitable) else rows
+            given = rows() if callable(rows) and not isinstance(rows, (Iterable, Awaitable)) else rows
             is_in_loop = self._call.is_in_loop()
             if inspect.isawaitable(given):
                 if is_in_loop:
@@ -166,7 +168,7 @@ class ProvidedTable(Generic[Body]):
                 rows.put(*self._encode(key(item), item))
             elif isinstance(item, Response):
                 rows.put(*self._encode(item.key, item))
-            elif isinstance(item, tuple | list) and len(item) == 2:
+            elif isinstance(item, (tuple, list)) and len(item) == 2:
                 rows.put(*self._encode(*item))
             else:
                 text = "replace needs key=, a mapping, pairs of key and row, or Response objects"
@@ -188,7 +190,7 @@ class ProvidedTable(Generic[Body]):
 def _items(rows: object, key: KeyOf) -> Iterable[Any]:
     if isinstance(rows, Mapping):
         return list(rows.items() if key is None else rows.values())
-    if isinstance(rows, Iterable) and not isinstance(rows, str | bytes):
+    if isinstance(rows, Iterable) and not isinstance(rows, (str, bytes)):
         return rows
     text = f"replace needs a list or another synchronous iterable, not {type(rows).__name__}"
     raise TrunklineError("OPTION_INVALID", text)

@@ -158,7 +158,7 @@ class Provider:
 
     def on_frame(self, frame: Frame) -> None:
         """Handles REQUEST, PROBE and CANCEL (M-64 and M-67)."""
-        route = frame.route._replace(sequence=0)
+        route = frame.route if frame.route.sequence == 0 else frame.route._replace(sequence=0)
         current = self._upstreams.get(route.line)
         if current is not None and _is_newer(current.route.generation, route.generation):
             return

@@ -7,7 +7,7 @@ import importlib
 import json
 import operator
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Annotated, Any, get_args, get_origin
 
@@ -100,8 +100,12 @@ def is_dependency(marker: object) -> bool:
     return _is_from(marker, "fastapi") and hasattr(marker, "dependency")
 
 
+def is_loaded() -> bool:
+    return "pydantic" in sys.modules or "annotated_types" in sys.modules
+
+
 def is_needed(hint: Any) -> bool:
-    if "pydantic" not in sys.modules and "annotated_types" not in sys.modules:
+    if not is_loaded():
         return False
     if get_origin(hint) is Annotated:
         has_constraint = any(_is_from(each, "pydantic", "annotated_types") for each in hint.__metadata__)
@@ -183,6 +187,41 @@ def validate(value: object, hint: Any) -> object:
         first = error.errors()[0]
         raise MismatchError(first["msg"], tuple(first["loc"])) from error
     return _with_exact_decimals(result, value, hint) if _exact_numbers.any_rounded() else result
+
+
+def text_reader(hint: Any) -> Callable[[bytes], list[object]]:
+    """Returns a function that lets Pydantic parse a JSON text, which is 3 to 5 times as fast as `validate`.
+
+    The function returns nothing for a text that is invalid, or that has a number of which a Decimal would lose digits.
+    """
+
+    @functools.cache
+    def prepare() -> tuple[Callable[[bytes], object], bool]:
+        adapter = _adapter(hint)
+        # The schema is a placeholder while the type has forward references or `defer_build`.
+        return adapter.validate_json, type(adapter.core_schema) is not dict or _may_build_decimal(adapter.core_schema)
+
+    def read(text: bytes) -> list[object]:
+        try:
+            validate_text, may_build_decimal = prepare()
+            return [] if may_build_decimal and _exact_numbers.has_rounded(text) else [validate_text(text)]
+        except Exception:
+            # `validate` reports the failure, so that an error does not depend on the route.
+            return []
+
+    return read
+
+
+def _may_build_decimal(schema: object) -> bool:
+    """Whether a core schema has a Decimal, or runs application code that could build one."""
+    if isinstance(schema, dict):
+        kind = schema.get("type")
+        if isinstance(kind, str) and (
+            kind.startswith(("decimal", "function-")) or schema.get("post_init") or schema.get("custom_init")
+        ):
+            return True
+        schema = list(schema.values())
+    return isinstance(schema, list | tuple) and any(map(_may_build_decimal, schema))
 
 
 def _with_exact_decimals(result: object, value: object, hint: Any) -> object:

@@ -236,13 +236,13 @@ class RequestTable:
         if self.session is None:
             return
         try:
-            request = reader.request(self.session)
-            self.session.check_size(HEADER_BYTES + len(request.encode()))
+            request = reader.request(self.session).encode()
+            self.session.check_size(HEADER_BYTES + len(request))
         except TrunklineError as error:
             reader.finish(error)
             return
         reader.origin = reader.origin or self.session.hello.nonce
-        self.session.send(Type.REQUEST, request, Route(reader.code))
+        self.session.send_encoded(Type.REQUEST, request, Route(reader.code))
         self.flow.on_requested(reader.backlog)
 
     def remove(self, reader: Reader, *, cancel: bool) -> None:

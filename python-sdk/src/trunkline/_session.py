@@ -32,6 +32,8 @@ LIVENESS_FACTOR = 3
 SLOWEST_TRANSFER = 256_000
 # The messages whose `generation` can be the dispatcher's time, in which case the host receives them too.
 TIMED_TYPES = frozenset([Type.HEARTBEAT, Type.CREDIT, Type.MARK])
+# The most frequent control messages, which skip the comparisons with the session's own types.
+_FREQUENT_TYPES = frozenset([Type.REQUEST, Type.ACCEPTED, Type.INVALIDATED, Type.TIMESTAMP])
 
 
 def decode(kind: type[P], frame: Frame) -> P | None:
@@ -91,7 +93,12 @@ class Session:
         self._enqueue(_control(kind, payload, route))
 
     def send_encoded(self, kind: Type, payload: bytes, route: Route) -> None:
-        self._enqueue(encode_message(kind, route, Content(0, b"", payload)))
+        self._enqueue(encode_message(kind, route, (0, b"", payload)))
+
+    def send_now(self, kind: Type, payload: Payload, route: Route) -> None:
+        """Like `send` and `flush`, but spares the event loop a turn."""
+        self._enqueue(_control(kind, payload, route), is_flushed=True)
+        self.flush()
 
     def send_data(self, message: bytes) -> None:
         self.credit -= len(message)
@@ -102,12 +109,12 @@ class Session:
             text = f"the message is {size} bytes, but the dispatcher accepts at most {self.peer.max_message}"
             raise TrunklineError._of_call("MESSAGE_TOO_LARGE", text)
 
-    def _enqueue(self, message: bytes) -> None:
+    def _enqueue(self, message: bytes, *, is_flushed: bool = False) -> None:
         if not self.is_open:
             return
         if self._pending_bytes + len(message) > BATCH_BYTES:
             self.flush()
-        if not self._pending:
+        if not (self._pending or is_flushed):
             self._host.schedule_flush()
         self._pending.append(message)
         self._pending_bytes += len(message)
@@ -210,6 +217,9 @@ class Session:
         return self.peer.heartbeat_ms > 0 and refuse_older_dispatcher(self.address, self.peer.version) is not None
 
     def _handle(self, item: Frame | Run) -> None:
+        if isinstance(item, Frame) and item.type in _FREQUENT_TYPES:
+            self._host.on_message(item)
+            return
         if isinstance(item, Frame) and item.type in TIMED_TYPES and item.route.generation:
             self._host.on_message(item)
         if isinstance(item, Run) or item.type == Type.PUBLISH or item.type >= FIRST_APPLICATION_TYPE:
@@ -259,7 +269,7 @@ class Session:
 
 
 def _control(kind: Type, payload: Payload | None = None, route: Route = NO_ROUTE) -> bytes:
-    return encode_message(kind, route, Content(0, b"", b"" if payload is None else payload.encode()))
+    return encode_message(kind, route, (0, b"", b"" if payload is None else payload.encode()))
 
 
 def size_of(content: Content) -> int:

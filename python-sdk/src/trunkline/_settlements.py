@@ -91,26 +91,34 @@ class Settlements:
             self._is_flush_due = True
             self._loop.call_soon(self.flush)
 
+    def hold(self) -> None:
+        """Announces that the caller flushes in this step, which spares the event loop a turn."""
+        self._is_flush_due = True
+
     def flush(self) -> None:
         self._is_flush_due = False
         calls, self._unsent = self._unsent, []
         if not calls and self.begun != self._reported:
             calls = [_Call(Settlement(Type.EXTEND))]
         self._reported = self.begun
-        for call in calls:
-            kind, delay_ms, reason, hand_back, stop, idle, permanent, late, ended = call.settlement
-            settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
-            settle.immediate = kind == Type.NACK and delay_ms == 0
-            settle.hand_back, settle.stop = hand_back, stop
-            settle.reports_idle, settle.idle = True, idle
-            settle.permanent, settle.late, settle.ended = permanent, late, ended
-            # A message that has timed out before it is handed back is no failure.
-            if call.waiters or hand_back:
-                settle.call = self._last_call = self._last_call % MAX_U32 + 1
-                self._unanswered[settle.call] = call
-            self._session.send(kind, settle, self._route)
         # The next handler may block the event loop or crash the process, so the settlements leave now.
+        for call in calls:
+            send = self._session.send_now if call is calls[-1] else self._session.send
+            send(call.settlement.type, self._payload_of(call), self._route)
         self._session.flush()
+
+    def _payload_of(self, call: _Call) -> payloads.Settle:
+        kind, delay_ms, reason, hand_back, stop, idle, permanent, late, ended = call.settlement
+        settle = payloads.Settle(0, call.ranges, delay_ms or 0, reason, self.begun, self.received)
+        settle.immediate = delay_ms == 0 and kind == Type.NACK
+        settle.hand_back, settle.stop = hand_back, stop
+        settle.reports_idle, settle.idle = True, idle
+        settle.permanent, settle.late, settle.ended = permanent, late, ended
+        # A message that has timed out before it is handed back is no failure.
+        if call.waiters or hand_back:
+            settle.call = self._last_call = self._last_call % MAX_U32 + 1
+            self._unanswered[settle.call] = call
+        return settle
 
     def on_settled(self, settled: payloads.Settled) -> None:
         failed = pairs(settled.failed)

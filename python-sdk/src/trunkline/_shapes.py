@@ -8,7 +8,7 @@ import copy
 import dataclasses
 import enum
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from . import _pydantic
 from ._models import to_json
@@ -79,7 +79,7 @@ class Unknown(Shape):
     def apply(self, value: Any, search: Search) -> object:
         if isinstance(plain := _plain(value), dict):
             search.found.add(("", self._misfit))
-        elif isinstance(plain, list | tuple):
+        elif isinstance(plain, (list, tuple)):
             for each in plain:
                 self.apply(each, search)
         return value
@@ -149,11 +149,14 @@ class Items(Shape):
     def apply(self, value: Any, search: Search) -> object:
         if not self.has_fields:
             return value
-        if not isinstance(plain := _plain(value), list | tuple):
+        if not isinstance(plain := _plain(value), (list, tuple)):
             if self._record is not None:
                 return self._record.apply(value, search)
             # One item in place of the list must not reveal more than the list would.
             return _apply_records([self._rest or ANY, *self._first], value, search)
+        if not self._first and self._rest is not None:
+            apply = self._rest.apply
+            return [apply(each, search) for each in plain]
         first = [shape.apply(each, search) for shape, each in zip(self._first, plain, strict=False)]
         if self._rest is not None:
             return first + [self._rest.apply(each, search) for each in plain[len(first) :]]
@@ -220,6 +223,11 @@ class Record(Shape):
         # Pydantic itself serializes the fields of a model by their declared types, but an instance of a generic
         # dataclass does not know its type arguments.
         self._is_serialized = _pydantic.is_model(kind) and not is_generic
+        self._is_dataclass = (
+            dataclasses.is_dataclass(kind)
+            and not (_pydantic.is_model(kind) or issubclass(cast(type, kind), _JSON_TYPES))
+            and self._names == {each.name for each in dataclasses.fields(kind)}
+        )
         self._exact = None if self._nested else kind
         self._required = [each.names for each in fields if each.is_required]
 
@@ -229,6 +237,12 @@ class Record(Shape):
     def apply(self, value: Any, search: Search) -> object:
         if (kind := type(value)) is self._exact:
             return value
+        if kind is self.kind and self._is_dataclass:
+            # An instance of the declared class has no other fields, so only its nested values can lose any.
+            fields: Any = to_json(value)
+            for name, shape in self._nested.items():
+                fields[name] = shape.apply(fields[name], search)
+            return fields
         is_model = kind is not dict and _pydantic.is_model(kind)
         is_checked = is_model and bool(self._nested)
         plain, is_declared = _pydantic.dump_by_declared_types(value) if is_checked else (_plain(value), False)
@@ -261,7 +275,7 @@ class Record(Shape):
         """A named tuple or a list in place of the record must not reveal more than the record would."""
         if hasattr(plain, "_asdict"):
             return self.apply(plain._asdict(), search)
-        return [self.apply(each, search) for each in plain] if isinstance(plain, list | tuple) else plain
+        return [self.apply(each, search) for each in plain] if isinstance(plain, (list, tuple)) else plain
 
     def _compare_model(
         self, kind: type, plain: dict[str, Any], extra: set[str], *, is_declared: bool
@@ -302,7 +316,7 @@ class Choice(Shape):
             candidates = [each for each in members if isinstance(value, each.forms)]
             if len(candidates) > 1:
                 candidates = [each for each in candidates if each.fits(value)] or candidates
-            elif not candidates and isinstance(value, dict | list | tuple):
+            elif not candidates and isinstance(value, (dict, list, tuple)):
                 candidates = [each for each in members if each.has_fields]
         if len(candidates) > 1:
             return self._apply_best(candidates, value, search)
@@ -325,5 +339,5 @@ class Choice(Shape):
 
 def _apply_records(shapes: Sequence[Shape], value: object, search: Search) -> object:
     """Applies the items of a container to a value of another form. Inner containers could recurse without end."""
-    records = [each for shape in shapes for each in shape.members() if isinstance(each, Record | Unknown)]
+    records = [each for shape in shapes for each in shape.members() if isinstance(each, (Record, Unknown))]
     return Choice(records).apply(value, search)

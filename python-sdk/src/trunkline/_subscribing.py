@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import dataclasses
 import weakref
 from collections import deque
 from collections.abc import AsyncIterator
@@ -10,7 +9,7 @@ from time import monotonic
 from typing import Literal, Self, TypedDict
 
 from . import _payloads as payloads
-from ._content import FINAL, SNAPSHOT, SNAPSHOT_END
+from ._content import SNAPSHOT
 from ._errors import (
     MAX_SEQUENCE,
     MAX_U32,
@@ -31,20 +30,15 @@ from ._messages import After, Event, Gap, Message, SnapshotEnd, State, Status
 from ._owner import GONE
 from ._params import encode_params
 from ._position import Position
-from ._requests import Loop, Reader, RequestTable
-from ._session import Session, decode
+from ._receiver import HISTORY_LOST, Receiver
+from ._requests import Loop, RequestTable
+from ._session import Session
 from ._skipping import LATE, SKIPPED, Chunk, Skipper
-from ._trace import trace_fields, with_trace
-from ._wire import HEADER_BYTES, Frame, Route, Run, SkipMode, Type
+from ._wire import Frame, Route, Run, SkipMode, Type
 
 # Events use no credit, so a longer series without a message between is merged into one gap and the latest status.
 # @limit Consecutive unread events | {count} per subscription | They are merged into the latest status and one gap.
 MAX_UNREAD_EVENTS = 1024
-# Maximum length of an execution key, in UTF-16 code units.
-MAX_EXECUTION = 256
-HISTORY_LOST = Gap(reason="history lost")
-# Tells a call that the stream has had responses before it joined. Applications never see this event.
-JOINED_LATE = Gap(reason="late")
 
 
 class SubscribeOptions(TypedDict, total=False):
@@ -74,8 +68,8 @@ def deadline_of(timeout: float | None) -> float | None:
     return None if timeout is None else monotonic() + check_seconds("timeout", timeout)
 
 
-class Stream(Reader):
-    """The protocol state and the buffer of one subscription."""
+class Stream(Receiver):
+    """The options and the buffer of one subscription."""
 
     def __init__(self, table: RequestTable, code: int, params: object, options: SubscribeOptions) -> None:
         super().__init__(table, check_integer("code", code, 0, MAX_U32))
@@ -115,7 +109,6 @@ class Stream(Reader):
         self._trailing_events = 0
         # Earlier epochs, each with the event that follows its last message, or `None` if that was discarded.
         self._past_epochs: list[tuple[bytes, Event | None]] = []
-        self._snapshot_count = 0
         self._is_answer = False
         self._is_partial = False
         # The reason of the first loss, which makes an answer end with an error (PROTOCOL.md §28.1).
@@ -124,7 +117,7 @@ class Stream(Reader):
         self._end: deque[Status] = deque(maxlen=1)
 
     def request(self, session: Session) -> payloads.Request:
-        return dataclasses.replace(self._request, request=self.id, start=self.position.next_start())
+        return self._request.replace(request=self.id, start=self.position.next_start())
 
     # ---- Buffer ----
 
@@ -256,52 +249,37 @@ class Stream(Reader):
         self.skipper.is_enabled = mode != SkipMode.NEVER
         self.skipper.is_quiet = mode == SkipMode.QUIET
 
-    def _report_due_gap(self) -> None:
-        if self.position.is_gap_due:
-            self.position.is_gap_due = False
-            self._emit(HISTORY_LOST)
-
     # ---- Messages from the dispatcher ----
 
     def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
         previous = self.position.epoch
-        self.joined, is_history_replaced = self.position.begin(accepted, route.sequence)
-        self._snapshot_count = 0
         self._is_answer |= accepted.answer
         self._is_partial |= accepted.partial
         self._set_skip_mode(SkipMode.QUIET if accepted.quiet else int(accepted.skips))
-        self._set_status("stale" if accepted.status == "stale" else "live", accepted.reason)
+        is_history_replaced = self._begin(route, accepted)
         if previous not in (b"", accepted.epoch):
             self._past_epochs = [*self._unread_epochs(), (previous, self.status)]
-        # In the other cases, the dispatcher follows with a GAP that has the number of lost responses (M-116).
         if is_history_replaced:
             self._report_due_gap()
         if not accepted.snapshot:
             # A repeated answer begins before the position of a subscription that resumes it.
             self._emit(SnapshotEnd(0, self.joined if accepted.answer and accepted.resumed else route.sequence))
 
-    def on_run(self, run: Run) -> None:
-        if not run.flags & (SNAPSHOT | SNAPSHOT_END):
-            self._deliver(self.position.take_live(run.messages, self.joined), run)
-        elif self.line is not None and self.line.joining is self:
-            if run.flags & SNAPSHOT_END:
-                self.line.joining = None
-                self.position.end_snapshot(self.joined)
-                self._emit(SnapshotEnd(self._snapshot_count, self.joined))
-            else:
-                messages = self.position.take_snapshot(run.messages)
-                self._snapshot_count += len(messages)
-                self._deliver(messages, run)
-        if run.flags & FINAL:
-            self._complete()
+    def on_frame(self, frame: Frame) -> None:
+        if frame.type == Type.SKIP:
+            self._set_skip_mode(frame.route.sequence)
+            self.on_delay()
+        else:
+            super().on_frame(frame)
+
+    def on_lost(self, reason: str) -> None:
+        self._hidden = None
+        super().on_lost(reason)
 
     def _complete(self) -> None:
         if self._is_answer and self._is_partial and not self._loss:
             self._emit(HISTORY_LOST)
         self.finish(incomplete_answer(self._loss) if self._is_answer and self._loss else None)
-
-    def _on_restart(self) -> None:
-        """Called when the provider's handler starts over."""
 
     def _deliver(self, messages: list[Message], run: Run) -> None:
         self._report_due_gap()
@@ -315,150 +293,6 @@ class Stream(Reader):
             self._trailing_events = 0
             self.table.flow.hold(self.backlog, run.size)
             self.changed.set()
-
-    def on_frame(self, frame: Frame) -> None:
-        if frame.type == Type.STATUS and (status := decode(payloads.Status, frame)):
-            if status.restart:
-                self._on_restart()
-            self._set_status("stale" if status.state == "stale" else "live", status.reason)
-        elif frame.type == Type.GAP and (gap := decode(payloads.Gap, frame)):
-            self._on_gap(gap)
-        elif frame.type == Type.POSITION and self.line is not None and self.line.joining is not self:
-            self.position.move_to(frame.route.sequence)
-        elif frame.type == Type.SKIP:
-            self._set_skip_mode(frame.route.sequence)
-            self.on_delay()
-        elif frame.type == Type.END and (end := decode(payloads.End, frame)):
-            self._on_end(end)
-
-    def _on_end(self, end: payloads.End) -> None:
-        self._report_due_gap()
-        if end.code in ("", "COMPLETED") or (end.code == "EXITED" and end.exit == 0):
-            self._complete()
-        else:
-            self.finish(TrunklineError._of_call(end.code, end.message, retryable=end.retryable, exit=end.exit))
-
-    def _on_gap(self, gap: payloads.Gap) -> None:
-        if gap.request not in (0, self.id):
-            return
-        if gap.reason == "history":
-            self.position.is_gap_due = False
-        self._report_due_gap()
-        if own := self.position.own_part(gap, self.joined):
-            self._emit(own)
-
-    def on_waiting(self, reason: str) -> None:
-        super().on_waiting(reason)
-        self._set_status("waiting", reason)
-
-    def on_lost(self, reason: str) -> None:
-        if self.line is not None:
-            self.position.count = self.line.count
-        self._report_due_gap()
-        self._hidden = None
-        self._set_status("disconnected", reason)
-
-
-def _is_empty_tombstone(message: Message) -> bool:
-    """Dispatchers create empty tombstones, so one is the result only if there is nothing else, not even hidden."""
-    return message.removed and not message.body and not message.final
-
-
-def check_execution(execution: object) -> str:
-    key = check_text("execution", execution)
-    length = len(key.encode("utf-16-le")) // 2
-    # An empty key means no key on the wire, so the call would be shared.
-    if not 1 <= length <= MAX_EXECUTION:
-        raise TrunklineError._of_call(
-            "OPTION_INVALID", f"execution must have 1 to {MAX_EXECUTION} characters, not {length}"
-        )
-    return key
-
-
-# The admin actions that are never resent, because a second run would hit messages that the first could not.
-UNREPEATABLE = ("purge", "remove", "redeliver", "deleteQueue", "deleteGroup")
-
-
-class Call(Stream):
-    """A subscription that needs only the last response (PROTOCOL.md §28.1)."""
-
-    def __init__(
-        self, table: RequestTable, code: int, params: object, execution: str | None = None, trace: object = None
-    ) -> None:
-        super().__init__(table, code, params, {"start": "live"})
-        self._request.call = True
-        if execution is not None:
-            self._request.execution = check_execution(execution)
-        self._trace = trace_fields(trace)
-        self._is_result_hidden = False
-        self._is_repeatable = not (code == 0 and isinstance(params, dict) and params.get("do") in UNREPEATABLE)
-
-    def on_lost(self, reason: str) -> None:
-        super().on_lost(reason)
-        if self.origin and not self._is_repeatable:
-            text = "the session ended before the reply: check whether the action has taken effect before you repeat it"
-            self.finish(TrunklineError._of_call("DISCONNECTED", text, retryable=True))
-
-    def request(self, session: Session) -> payloads.Request:
-        request = super().request(session)
-        if self.origin:
-            # A resend rejoins its own run (M-185).
-            resend = dataclasses.replace(request, origin=self.origin)
-            # The mark is optional for a call, so it must not make the request too large.
-            if HEADER_BYTES + len(resend.encode()) <= session.peer.max_message:
-                request = resend
-        return with_trace(request, self._trace, session) if self._trace else request
-
-    def report_timeout(self) -> None:
-        """Lets the dispatcher detect an overload (M-183)."""
-        session = self.table.session
-        if not self.is_ended and session is not None:
-            session.send(Type.DETACH, None, Route(self.code, self.id))
-
-    def on_accepted(self, route: Route, accepted: payloads.Accepted) -> None:
-        if accepted.partial and not self.position.epoch:
-            self._emit(JOINED_LATE)
-        super().on_accepted(route, accepted)
-
-    def _on_restart(self) -> None:
-        self._emit(HISTORY_LOST)
-
-    def _on_end(self, end: payloads.End) -> None:
-        self._is_result_hidden = end.hidden
-        super()._on_end(end)
-
-    def _complete(self) -> None:
-        self.finish(None)
-
-    async def last_response(self) -> Message | None:
-        """Returns the last response, or None if the stream had sent it before this call joined."""
-        last: Message | None = None
-        # The gap that may hide responses after `last`.
-        doubt: Gap | None = None
-        while await self.fill():
-            while self.ready:
-                event = self.ready.popleft()
-                if isinstance(event, Message):
-                    if _is_empty_tombstone(event) and (last or doubt):
-                        continue
-                    # The return handler `latest` can deliver an older response after a newer one.
-                    if last is None or doubt is not None or event.sequence > last.sequence:
-                        last = event
-                    doubt = None
-                # A gap without a position directly after a late join describes the responses from before the join.
-                elif isinstance(event, Gap) and (doubt is not JOINED_LATE or event.last > 0):
-                    doubt = event
-        if doubt is JOINED_LATE:
-            return None
-        if doubt is not None:
-            raise incomplete_answer(doubt.reason)
-        if last is None or (self._is_result_hidden and _is_empty_tombstone(last)):
-            raise TrunklineError._of_call("COMPLETED", f"service {self.code} ended the stream without a response")
-        if self._is_result_hidden:
-            raise TrunklineError._of_call(
-                "FORBIDDEN", f"the role's filter hides the final response of service {self.code}"
-            )
-        return last
 
 
 class SubscriptionInfo:
@@ -486,8 +320,11 @@ class SubscriptionInfo:
 
 
 class Subscription(SubscriptionInfo):
-    """The responses of a service. Leaving `async with` unsubscribes, and without it, leaving `async for` does,
-    until the next read.
+    """The responses of a service. Leaving `async with` unsubscribes.
+
+    Without that block, leaving `async for` does, after a second if you still hold the subscription. A later read
+    resumes it as after a reconnect, with a warning, and it then stays open until `close`. Cancelling a read loses
+    nothing.
 
     The iteration stops when the stream completes, and raises `TrunklineError` if the stream is refused or fails.
     """

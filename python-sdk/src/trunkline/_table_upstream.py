@@ -87,12 +87,16 @@ class TableUpstream(Upstream):
         if self.handler.is_async:
             return call(ProvidedTable(self))
         self.handler_thread = threading.current_thread()
-        result = call(ProvidedTable(self))
-        if not callable(result) or is_async(result):
-            return result
-        # The cleanup may block, and must also run if the call has ended in the meantime.
-        self.cancellation.add_callback(result)
-        return None
+        try:
+            result = call(ProvidedTable(self))
+            if not callable(result) or is_async(result):
+                return result
+            # The cleanup may block, and must also run if the call has ended in the meantime.
+            self.cancellation.add_callback(result)
+            return None
+        finally:
+            # The thread goes on to run other handlers, which may still use this table.
+            self.handler_thread = None
 
     def _on_error(self, error: BaseException) -> None:
         if error is not self._failure:

@@ -1,7 +1,6 @@
 """Carries a W3C trace context from a caller to a handler (PROTOCOL.md §32)."""
 
 import contextvars
-import dataclasses
 from collections.abc import Mapping
 
 from . import _payloads as payloads
@@ -39,7 +38,7 @@ def trace_fields(trace: object) -> dict[str, str]:
 def with_trace(request: payloads.Request, trace: Mapping[str, str], session: Session) -> payloads.Request:
     """Adds a trace context, unless the request would then be too large."""
     parent, state = (trace.get(name, "") for name in _FIELDS)
-    traced = dataclasses.replace(request, traceparent=parent, tracestate=state)
+    traced = request.replace(traceparent=parent, tracestate=state)
     try:
         session.check_size(HEADER_BYTES + len(traced.encode()))
     except TrunklineError:

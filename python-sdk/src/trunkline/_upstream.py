@@ -30,6 +30,7 @@ MAX_ERROR_MESSAGE = 900
 NOT_ACCEPTED = 1
 # The `sequence` of a NOT_PROVIDED for a command whose handler has not been called (M-220).
 NOT_STARTED = 1
+COMPLETED = payloads.End("COMPLETED")
 WAITING = payloads.Status("stale", "waiting for the previous handler to stop and the new one to start")
 # The codes with which the handler of a stream prevents a retry.
 REFUSALS = ("REFUSED", "PARAMS_INVALID", "FORBIDDEN")
@@ -43,7 +44,7 @@ Output: TypeAlias = Content | Stale | Live | Gap | SnapshotEnd
 
 
 def _encode(value: object) -> Output:
-    if isinstance(value, Stale | Live | Gap | SnapshotEnd):
+    if isinstance(value, (Stale, Live, Gap, SnapshotEnd)):
         return value
     if not isinstance(value, Response):
         flags, body = encode_body(value)
@@ -123,6 +124,8 @@ class Upstream:
         self._session = session
         self._is_table = is_table
         self._has_reported = False
+        # Whether a function has returned its answer, so that none of its code remains to run.
+        self._has_returned = False
         self._keys: Literal["loading", "complete", "interrupted"] = "loading"
         self._turn = Turn()
         self._running = 0
@@ -204,10 +207,12 @@ class Upstream:
     def stop(self) -> None:
         """Marks the stream as ended, and tells the handler's thread."""
         self.is_over = True
-        self._provider.cleanups.on_stopping(self)
+        callbacks = self.cancellation._set()
+        if callbacks or not self._has_returned:
+            self._provider.cleanups.on_stopping(self)
         if self._provider.stopping is not None:
             self._provider.stopping.changed.set()
-        if callbacks := self.cancellation._set():
+        if callbacks:
             with contextlib.closing(Worker()) as worker:
                 self._callback_worker = worker
                 self._track(worker.exited)
@@ -225,7 +230,7 @@ class Upstream:
         try:
             call, parsed = self.handler.bind(self.request, is_per_user=self.is_per_user)
             self._report_parsed(parsed)
-            if self.execution is None:
+            if self.execution is None and self._provider.cleanups.has_stopping:
                 await self._provider.cleanups.wait_for_previous(self)
             # A query takes a thread for each run.
             if self.handler.is_async or self.handler.query:
@@ -236,7 +241,7 @@ class Upstream:
                     self.has_started = True
                     self._track(worker.exited)
                     await self._run(call, worker)
-            self._end(Type.END, payloads.End("COMPLETED"))
+            self._end(Type.END, COMPLETED)
         except BaseException as error:
             if is_interrupt(error):
                 raise
@@ -287,7 +292,8 @@ class Upstream:
             self._generator_worker = worker
             await self._stream(worker.iterate(result, self._encode_yielded), None)
         elif isinstance(answer := self._encode_returned(result), Content):
-            await self._respond(answer._replace(flags=answer.flags | FINAL))
+            self._has_returned = True
+            await self._respond(Content(answer.flags | FINAL, answer.meta, answer.body))
         else:
             raise TypeError(f"a handler must yield {type(result).__name__} instead of returning it")
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
-from ._content import FINAL, SNAPSHOT, SNAPSHOT_END, Content
+from ._content import FINAL, SNAPSHOT, SNAPSHOT_END
 from ._errors import MAX_SEQUENCE
 from ._messages import Message
 
@@ -54,6 +54,7 @@ CUT_OFF = 0
 
 FIRST_APPLICATION_TYPE = 128
 _KNOWN_TYPES = frozenset([*Type, *range(FIRST_APPLICATION_TYPE, 256)])
+_KNOWN_V1 = frozenset(each << 8 | VERSION for each in _KNOWN_TYPES)
 _RESPONSE_V1 = Type.RESPONSE << 8 | VERSION
 
 
@@ -98,7 +99,8 @@ class BatchError(Exception):
         self.at = at
 
 
-def encode_message(kind: int, route: Route, content: Content) -> bytes:
+def encode_message(kind: int, route: Route, content: tuple[int, bytes, bytes]) -> bytes:
+    """`content` has the fields of a `Content`."""
     flags, meta, body = content
     length = HEADER_BYTES + len(meta) + len(body)
     return _HEADER.pack(length, kind << 8 | VERSION, 8, flags, *route, len(meta), 0) + meta + body
@@ -107,7 +109,7 @@ def encode_message(kind: int, route: Route, content: Content) -> bytes:
 def split_batch(batch: bytes, max_message: int) -> list[Frame | Run]:
     """Validates and splits a batch. One invalid header voids the whole batch (M-10).
 
-    This loop runs for every received message, so it checks an ordinary response in one condition and calls no helper.
+    This loop runs for every received message, so it checks an ordinary header in one condition and calls no helper.
     """
     items: list[Frame | Run] = []
     unpack, total, run_flags = _HEADER.unpack_from, len(batch), SNAPSHOT | SNAPSHOT_END | FINAL
@@ -122,7 +124,7 @@ def split_batch(batch: bytes, max_message: int) -> list[Frame | Run]:
         body_at = meta_at + meta
         end = at + length
         if (
-            kind != _RESPONSE_V1
+            (kind != _RESPONSE_V1 and kind not in _KNOWN_V1)
             or words != 8
             or reserved
             or not body_at <= end <= total

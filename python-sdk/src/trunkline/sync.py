@@ -2,6 +2,7 @@
 
 import atexit
 import contextlib
+import functools
 import inspect
 import os
 import threading
@@ -9,7 +10,7 @@ import weakref
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from typing import Any, Self, TypeVar, Unpack, overload
 
-from . import _client, _gevent
+from . import _cancellation, _client, _gevent
 from ._commands import Command
 from ._connection import ConnectionState, ConnectOptions
 from ._consuming import DeliveredMessage, check_handler, check_result, log_failure, run_handlers
@@ -50,6 +51,8 @@ def _end_with(handle: object, loop: LoopThread, reader: Reader) -> None:
 
 class Subscription(SubscriptionInfo):
     """An iterator over the responses of a service. Leaving `with` unsubscribes.
+
+    An iterated subscription also ends with its last reference.
 
     The iteration stops when the stream completes, and raises `TrunklineError` if the stream is refused or fails.
     """
@@ -231,7 +234,7 @@ class Consumer:
         """Calls `handler` for each message until the consumer is stopped or closed.
 
         A return acknowledges the message, and an exception rejects it. The handler runs in the calling thread, unless
-        `concurrency` is greater than 1.
+        `concurrency` is greater than 1. There, SystemExit and KeyboardInterrupt end the call and return the message.
         """
         loop, source = self._loop, self._source
 
@@ -245,7 +248,8 @@ class Consumer:
                     loop.wait(lambda: run_handlers(source, handle, in_loop=False))
                 return
             source.has_handler = True
-            while (delivery := self._take(source.take)) is not None:
+            delivery = self._take(source.take)
+            while delivery is not None:
                 try:
                     handle(delivery)
                 except (KeyboardInterrupt, SystemExit):
@@ -253,9 +257,10 @@ class Consumer:
                     raise
                 except BaseException as error:
                     log_failure(source, delivery, error)
-                    loop.post(source.conclude, delivery, error)
+                    advance = functools.partial(_advance, source, delivery, error)
                 else:
-                    loop.post(source.conclude, delivery, None)
+                    advance = functools.partial(_advance, source, delivery, None)
+                delivery = self._take(source.take, advance)
         finally:
             self.close()
 
@@ -266,9 +271,11 @@ class Consumer:
         """
         self._loop.post(self._source.stop)
 
-    def _take(self, read: Callable[[], Awaitable[Delivery | None]]) -> Delivery | None:
+    def _take(
+        self, read: Callable[[], Awaitable[Delivery | None]], at_once: Callable[[], Delivery | None] | None = None
+    ) -> Delivery | None:
         try:
-            return self._loop.read(read)
+            return self._loop.read(read, at_once)
         except LoopStoppedError:
             return None
 
@@ -307,6 +314,14 @@ class Consumer:
         self.close()
 
 
+def _advance(source: Deliveries, delivery: Delivery, error: BaseException | None) -> Delivery | None:
+    """Settles a job, and takes a prefetched one unless the caller is a provider's handler whose stream has ended."""
+    if (handler := _cancellation.current.get()) is None or not handler.is_set():
+        return source.conclude_and_take(delivery, error)
+    source.conclude(delivery, error)
+    return None
+
+
 class _ConsumerLoop:
     """The iterator of one `for`. Python has no hook for `break` or an exception, but releases the iterator at once."""
 
@@ -335,7 +350,7 @@ def _check_blocking(handler: Callable[..., object]) -> None:
 
 def _call_blocking(handler: Callable[[QueueMessage], object], message: QueueMessage) -> None:
     check_result(result := handler(message))
-    if inspect.isawaitable(result):
+    if result is not None and inspect.isawaitable(result):
         raise TrunklineError._of_call("OPTION_INVALID", _ASYNC_HANDLER)
 
 
@@ -503,6 +518,7 @@ class Client:
         A call runs until its deadline, or without one while a caller waits, unless you give a `timeout`.
         Calls that outlast `timeout` seconds are cut off and logged, and may run again. Any thread or signal handler may
         call this method. It waits for the close, except in one of the client's handlers or in gevent's hub.
+        Under gevent, `signal.signal` suspends whichever greenlet it interrupts, so a call that needs it is cut off.
         """
         if os.getpid() != self._loop.pid:
             return
