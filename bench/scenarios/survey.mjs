@@ -12,7 +12,7 @@
 import { short } from '../lib/report.mjs';
 import { median, rotated } from '../lib/rounds.mjs';
 
-const AREAS = ['data', 'bodies', 'queries', 'teams', 'commands', 'queues'];
+const AREAS = ['data', 'bodies', 'queries', 'teams', 'commands', 'queues', 'python'];
 const WARM_UP_ROUNDS = 2;
 
 async function measure({ open }, size, { rounds, quick }) {
