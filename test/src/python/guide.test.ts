@@ -3,16 +3,23 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { read } from '../docs/repository.js';
+import { repository } from '../support/command.js';
 import { newestPythonTool, requires } from '../support/requirements.js';
 import { serveEveryNode } from './every-node.js';
 import { followGuide } from './guide.js';
 import { start, succeed } from './programs.js';
 
+/** Returns the guide, followed by the programs to which it links as if they were its code blocks. */
+function guideWithExamples(): string {
+  const block = (name: string) => `\`\`\`python\n# ${name}\n${read(`examples/python/${name}`)}\`\`\`\n`;
+  return read('docs/python.md') + readdirSync(join(repository, 'examples/python')).map(block).join('');
+}
+
 test(
   'the examples of the Python guide run on the installed wheel',
   requires('python-tools', 'newest-python'),
   async (t) => {
-    const { folder, untested, options, commandOf } = await followGuide(t, read('docs/python.md'));
+    const { folder, untested, options, commandOf } = await followGuide(t, guideWithExamples());
 
     await t.test('tables, models, cancellation and queue administration work', async (t) => {
       assert.equal(await succeed(t, commandOf('table.py'), options), "live {'apples': {'count': 3}}\n");

@@ -114,6 +114,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   'examples/login': ['dispatcher/http/clients/login', 'browser/notifications'],
   'examples/notifications': ['browser/notifications'],
   'examples/orders': ['browser/orders'],
+  'examples/python': ['python/guide'],
   'examples/sources': ['examples/sources', 'sources/catalogue'],
   'examples/tracing': ['docs/guide-programs'],
   'examples/streamed-answers': ['browser/streamed-answers'],
