@@ -88,7 +88,7 @@ async def test_a_table_drops_the_keys_that_were_deleted_while_its_dispatcher_res
     dispatcher = start_dispatcher()
     async with trunkline.connect(dispatcher.address) as client, client.table(KEYED) as table:
         source = Source(client, KEYED, a=1, b=2)
-        await until(lambda: len(table) == 2)
+        await table.ready()
         dispatcher.kill()
         await until(lambda: client.state == "disconnected")
         assert (table.status, table) == ("stale", {"a": 1, "b": 2})

@@ -8,8 +8,9 @@ import threading
 import weakref
 from collections.abc import Callable
 
-# Most idle threads of one event loop, and the seconds after which an idle thread ends.
+# @limit Idle threads | {count} per event loop | The thread ends.
 MAX_IDLE_THREADS = 64
+# @limit Time for which a thread stays idle | {seconds} | The thread ends.
 IDLE_TIMEOUT = 10
 
 
