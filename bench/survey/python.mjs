@@ -9,12 +9,18 @@ import { openDispatcher } from './setup.mjs';
 const PYTHON = process.env.PYTHON ?? 'python3';
 const PROGRAM = join(import.meta.dirname, 'python/main.py');
 const [CALL, PLAIN_CALL, POOLED_CALL, COMMAND, TYPED_CALL, MANUAL_CALL] = [1, 2, 3, 4, 5, 6];
-const [TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PUBLIC, EVENTS, UNDECLARED, UNUSED] = [10, 11, 12, 13, 14, 15, 16, 17];
+const [TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PUBLIC, EVENTS, UNDECLARED, UNUSED] = [
+  10, 11, 12, 13, 14, 15, 16, 17,
+];
 const [QUEUE, ORDERED_QUEUE] = [30, 31];
 const team = { params: { type: 'object', properties: { team: { type: 'integer' } } }, keep: 'last', linger: '0s' };
 const stream = { overflow: ['block'], linger: '0s' };
 const services = [
-  ...[CALL, PLAIN_CALL, POOLED_CALL, TYPED_CALL, MANUAL_CALL].map((code) => ({ code, serves: 'calls', deadline: '1m' })),
+  ...[CALL, PLAIN_CALL, POOLED_CALL, TYPED_CALL, MANUAL_CALL].map((code) => ({
+    code,
+    serves: 'calls',
+    deadline: '1m',
+  })),
   { code: COMMAND, serves: 'commands', deadline: '1m' },
   { code: TABLE_QUERY, keep: { lastPerKey: 10_000 } },
   { code: VALUE_QUERY, keep: 'last' },
@@ -74,7 +80,12 @@ const comparison = (name, title, { sides: [own, other], ...rest }) => ({
 });
 
 const model = (name, title, baseline, own, other) =>
-  comparison(name, `json() of N orders as ${title}`, { baseline, unit: 'order', sizes: [1, 1000], sides: [client(own), client(other)] });
+  comparison(name, `json() of N orders as ${title}`, {
+    baseline,
+    unit: 'order',
+    sizes: [1, 1000],
+    sides: [client(own), client(other)],
+  });
 const call = (name, title, baseline, ...sides) =>
   comparison(name, `${title}, N orders each, 32 in flight`, { baseline, unit: 'call', sizes: [1, 30], sides });
 const query = (name, code, step) =>
@@ -91,16 +102,35 @@ const NATS = 'a minimal NATS client';
 const cases = () => [
   model('dataclasses', 'dataclasses', 'json.loads and constructors', 'dataclasses', 'dataclasses_by_hand'),
   model('typed-dicts', 'TypedDicts', 'json.loads', 'typed_dicts', 'loads'),
-  ...(succeeds('from pydantic import TypeAdapter') ? [model('pydantic', 'Pydantic models', 'validate_json', 'pydantic', 'validate_json')] : []),
-  call('typed-response', 'a response of dataclasses', 'dictionaries built by hand', provider(`request ${TYPED_CALL}`), provider(`request ${MANUAL_CALL}`)),
+  ...(succeeds('from pydantic import TypeAdapter')
+    ? [model('pydantic', 'Pydantic models', 'validate_json', 'pydantic', 'validate_json')]
+    : []),
+  call(
+    'typed-response',
+    'a response of dataclasses',
+    'dictionaries built by hand',
+    provider(`request ${TYPED_CALL}`),
+    provider(`request ${MANUAL_CALL}`),
+  ),
   call('caller', 'a call as caller', NATS, client(`request ${CALL}`), client('nats_request')),
   call('provider', 'a call as provider', NATS, provider(`request ${CALL}`), provider('nats_request')),
-  call('def-handler', 'a def handler', 'asyncio.to_thread', provider(`request ${PLAIN_CALL}`), provider(`request ${POOLED_CALL}`)),
+  call(
+    'def-handler',
+    'a def handler',
+    'asyncio.to_thread',
+    provider(`request ${PLAIN_CALL}`),
+    provider(`request ${POOLED_CALL}`),
+  ),
   call('command-caller', 'a command as caller', 'a call', client('command'), client(`request ${CALL}`)),
   call('command-provider', 'a command as provider', 'a call', provider('command'), provider(`request ${CALL}`)),
   query('table', TABLE_QUERY, 'compare_rows'),
   query('value', VALUE_QUERY, 'compare_value'),
-  comparison('invalidate', 'invalidate, N in flight', { baseline: NATS, unit: 'invalidation', sizes: [32, 320], sides: [client('invalidate'), client('nats_notify')] }),
+  comparison('invalidate', 'invalidate, N in flight', {
+    baseline: NATS,
+    unit: 'invalidation',
+    sizes: [32, 320],
+    sides: [client('invalidate'), client('nats_notify')],
+  }),
   comparison('authorizer', 'an authorizer and a query for N teams', {
     baseline: 'the query alone',
     unit: 'subscription',
@@ -113,8 +143,20 @@ const cases = () => [
     sizes: [1, 30],
     sides: [client(`read ${EVENTS}`), client(`read ${UNDECLARED}`)],
   }),
-  job('blocking-worker', 'the blocking worker', 'the asyncio worker', worker('work_blocking', QUEUE), worker('work', QUEUE)),
-  job('ordered-worker', 'the worker of an ordered queue', 'an unordered queue', worker('work', ORDERED_QUEUE), worker('work', QUEUE)),
+  job(
+    'blocking-worker',
+    'the blocking worker',
+    'the asyncio worker',
+    worker('work_blocking', QUEUE),
+    worker('work', QUEUE),
+  ),
+  job(
+    'ordered-worker',
+    'the worker of an ordered queue',
+    'an unordered queue',
+    worker('work', ORDERED_QUEUE),
+    worker('work', QUEUE),
+  ),
 ];
 
 export default succeeds('import sys; sys.exit(sys.version_info < (3, 11))') ? cases() : [];

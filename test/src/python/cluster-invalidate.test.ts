@@ -80,7 +80,9 @@ test(
     }
     const dispatchers = nodes.map(({ daemon }) => daemon.dispatcher);
     const isSettled = () =>
-      dispatchers.every(({ cluster }) => cluster!.nodes().filter(({ share, behind }) => share === 1 && !behind).length === 3);
+      dispatchers.every(
+        ({ cluster }) => cluster!.nodes().filter(({ share, behind }) => share === 1 && !behind).length === 3,
+      );
     await until(isSettled, 'all nodes have their streams', LIMIT);
 
     const addresses = dispatchers.map((each) => each.addresses[0]!);
