@@ -18,19 +18,25 @@ import { formatPath, type Path } from './problems.js';
 import type { ReferencedFiles } from './referenced-files.js';
 import { isReserved, type ServiceNames } from './service-names.js';
 
-/** Validates the `access` section beyond its schema. `allowedKeys` is the allowlist of the `curve` section. */
+/**
+ * Validates the `access` section beyond its schema. Returns whether the roles can be built.
+ * @param allowedKeys The allowlist of the `curve` section.
+ */
 export function checkAccess(
   document: JsonDocument,
   files: ReferencedFiles,
   names: ServiceNames,
   allowedKeys?: readonly string[],
-): void {
+): boolean {
   const root = asDictionary(document.value);
-  if (root.access === undefined) return;
+  if (root.access === undefined) return true;
   const access = asDictionary(root.access);
   const roles = asDictionary(access.roles);
-  for (const [name, role] of Object.entries(roles))
-    checkRole(document, ['access', 'roles', name], asDictionary(role), names);
+  const idleRules = Object.entries(roles).flatMap(([name, role]) =>
+    checkRole(document, ['access', 'roles', name], asDictionary(role), names),
+  );
+  const areRolesValid = !document.problems.some(({ path }) => path.startsWith(formatPath(['access', 'roles'])));
+  for (const at of idleRules) document.report(at, IDLE_RULE);
   const checkRoleName = (path: Path, role: unknown) => {
     if (typeof role !== 'string' || role === '' || Object.hasOwn(roles, role)) return;
     document.report(path, `unknown role "${role}"${hint(role, Object.keys(roles))}`);
@@ -45,17 +51,19 @@ export function checkAccess(
   const jwt = asDictionary(access.jwt);
   checkRoleName(['access', 'jwt', 'defaultRole'], jwt.defaultRole);
   for (const [index, name] of asList(jwt.roles).entries()) checkRoleName(['access', 'jwt', 'roles', index], name);
-  if (jwt !== access.jwt) return;
+  if (jwt !== access.jwt) return areRolesValid;
   checkJwt(document, jwt, files);
-  // Only valid roles can be compared.
-  if (document.problems.some(({ path }) => path.startsWith(formatPath(['access', 'roles'])))) return;
+  if (!areRolesValid) return false;
   const built = Object.entries(roles).map(([name, role]) =>
     buildRole(name, roleSection.read(role as RoleInput)!, names),
   );
   checkClaimedRoles(document, access, built);
+  return true;
 }
 
-function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): void {
+/** Returns the paths of the role's `restrict` rules that cover no service. They do not keep the role from being built. */
+function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: ServiceNames): Path[] {
+  const idleRules: Path[] = [];
   for (const option of codeOptions) checkNames(document, [...at, option], role[option], names);
   if (role.adminQueues !== undefined && !asList(role.admin).includes('queues'))
     document.report([...at, 'adminQueues'], 'this option limits the admin permission "queues"; add that to "admin"');
@@ -66,19 +74,23 @@ function checkRole(document: JsonDocument, at: Path, role: Dictionary, names: Se
   }
   for (const [codes, expression] of Object.entries(asDictionary(role.restrict))) {
     const path = [...at, 'restrict', codes];
+    const checkCodes = (range: AllowedCodes | undefined) => {
+      if (checkRestrictedCodes(document, path, range) && !coversService(document, range!)) idleRules.push(path);
+    };
     if (isReserved(codes)) {
       names.checkReserved(path, codes);
-      checkRestrictedCodes(document, path, restrictedCodes(codes));
+      checkCodes(restrictedCodes(codes));
     } else if (names.check(path, codes, RESTRICT_KEY, 'key')) {
-      for (const range of names.codesOf(codes)) checkRestrictedCodes(document, path, range);
+      for (const range of names.codesOf(codes)) checkCodes(range);
     }
     if (typeof expression === 'string') checkExpression(document, path, () => compileRestriction(expression));
   }
   const { filter } = role;
-  if (typeof filter !== 'string') return;
-  checkExpression(document, [...at, 'filter'], () =>
-    new FilterCompiler().acquire(new ClaimsTemplate(filter).placeholder),
-  );
+  if (typeof filter === 'string')
+    checkExpression(document, [...at, 'filter'], () =>
+      new FilterCompiler().acquire(new ClaimsTemplate(filter).placeholder),
+    );
+  return idleRules;
 }
 
 function checkNames(document: JsonDocument, at: Path, permission: unknown, names: ServiceNames): void {
@@ -100,26 +112,29 @@ function restrictedCodes(text: string): AllowedCodes | undefined {
   return text === 'all' ? allCodes()[0] : parseCode(/^\d+$/.test(text) ? Number(text) : text);
 }
 
-/** A restriction that silently applied to nothing would leave a service open. */
-function checkRestrictedCodes(document: JsonDocument, at: Path, range: AllowedCodes | undefined): void {
+const servicesOf = ({ value }: JsonDocument): Dictionary[] => asList(asDictionary(value).services).map(asDictionary);
+
+/** Returns whether a rule of `restrict` can name these codes. */
+function checkRestrictedCodes(document: JsonDocument, at: Path, range: AllowedCodes | undefined): boolean {
   if (range === undefined || range.from > range.to || range.to > maxCode) {
     document.report(at, RESTRICT_KEY);
-    return;
+    return false;
   }
-  const services = asList(asDictionary(document.value).services).map(asDictionary);
-  if (range.from === range.to && services.some(({ code, kind }) => code === range.from && kind === 'queue')) {
+  const isQueue =
+    range.from === range.to && servicesOf(document).some(({ code, kind }) => code === range.from && kind === 'queue');
+  if (isQueue)
     document.report(at, `${range.from} is a queue, which has no params; use "filter" to restrict its messages`);
-    return;
-  }
+  return !isQueue;
+}
+
+const IDLE_RULE = `this rule covers no live service, so a service that has moved would be unrestricted; delete the rule, or name the service, as in "restrict": {"NAME": …}`;
+
+function coversService(document: JsonDocument, range: AllowedCodes): boolean {
   const isCovered = ({ code, kind }: Dictionary) => {
     const codes = kind === 'queue' ? undefined : parseCode(code);
     return codes !== undefined && codes.from <= range.to && range.from <= codes.to;
   };
-  if (range !== allCodes()[0] && !services.some(isCovered))
-    document.report(
-      at,
-      `this rule covers no live service, so a service that has moved would be unrestricted; delete the rule, or name the service, as in "restrict": {"NAME": …}`,
-    );
+  return range === allCodes()[0] || servicesOf(document).some(isCovered);
 }
 
 function checkExpression(document: JsonDocument, at: Path, compile: () => unknown): void {

@@ -6,13 +6,6 @@ import type { Schema } from '../options/option.js';
 import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
 
-/** What to do about each option that has been removed, by its path with dots between the segments. */
-const REMOVED: readonly (readonly [path: RegExp, advice: string])[] = [
-  [/^sources\..+\.truncatedBody$/, 'a truncated body is always a failure, so delete this line'],
-  [/^sources\..+\.earlierDate$/, 'a restored file is always noticed, so delete this line'],
-  [/^access\.jwt\.requireExpiry$/, 'delete this line, and write "maxLifetime": "none" if tokens may lack "exp"'],
-];
-
 /** Reports every JSON Schema violation in the document. Returns true if there are none. */
 export function checkSchema(
   document: Pick<JsonDocument, 'value' | 'report' | 'placeOf'>,
@@ -27,9 +20,7 @@ export function checkSchema(
     if (error.keyword === 'additionalProperties') {
       const key = String(error.params.additionalProperty);
       const known = Object.keys((error.parentSchema as Schema).properties ?? {});
-      const [, advice] = REMOVED.find(([pattern]) => pattern.test([...path, key].join('.'))) ?? [];
-      const problem = advice ? `this option has been removed: ${advice}` : `unknown key${hint(key, known)}`;
-      document.report([...path, key], problem, 'key');
+      document.report([...path, key], `unknown key${hint(key, known)}`, 'key');
     } else if (error.keyword === 'propertyNames') {
       const { title } = error.schema as Schema;
       document.report([...path, String(error.params.propertyName)], `the key must be ${title}`, 'key');

@@ -54,6 +54,8 @@ export class JsonDocument {
   readonly #file: IncludedFile | undefined;
   /** Where the values that were added to `value` are written, by formatted path. */
   readonly #relocated = new Map<string, Place>();
+  /** The values that the remedies of the reported errors would give to options. */
+  readonly #remedies: { readonly owner: object; readonly key: string; readonly value: unknown }[] = [];
   readonly #reported = new Set<string>();
   readonly #root: Node | undefined;
   /**
@@ -131,6 +133,16 @@ export class JsonDocument {
   reportUnusable(path: Path, message: string): void {
     this.report(path, message);
     this.ignore(path);
+  }
+
+  /** Records the value that the remedy of an error gives to a key of an object in `value`. */
+  noteRemedy(owner: object, key: string, value: unknown): void {
+    this.#remedies.push({ owner, key, value });
+  }
+
+  /** Writes the recorded remedies into `value`, so that later checks report the errors that they would uncover. */
+  applyRemedies(): void {
+    for (const { owner, key, value } of this.#remedies) Reflect.set(owner, key, value);
   }
 
   /** Keeps later checks from reporting a value, because another error is the cause. */

@@ -69,6 +69,7 @@ export function checkClaimedRoles(document: JsonDocument, access: Dictionary, ro
   const suggested = roles.filter((each) => !isOperator(each) && (unused.includes(each) || isLesser(each)));
   const names = suggested.length > 0 ? suggested.map(({ name }) => JSON.stringify(name)) : ['"ROLE"'];
   const remedy = `list the roles that tokens may claim, as in "roles": [${names.join(', ')}]`;
+  const known = document.problems.length;
   if (role !== undefined && listed === undefined)
     document.report(at('role'), `this claim grants only the roles in "roles"; ${remedy}`);
   else if (defaultRole === undefined)
@@ -76,6 +77,10 @@ export function checkClaimedRoles(document: JsonDocument, access: Dictionary, ro
   else if (unused.length > 0) {
     const effect = `a JWT that claims the role ${JSON.stringify(unused[0]!.name)} would not get it`;
     document.report(['access', 'jwt'], `${effect}; ${remedy}, or write "roles": []`);
+  }
+  if (document.problems.length > known) {
+    const claimable = suggested.map(({ name }) => name);
+    document.noteRemedy(asDictionary(access.jwt), 'roles', claimable);
   }
 }
 

@@ -63,8 +63,11 @@ function checkReach(document: JsonDocument, root: Dictionary, { address, at }: L
   const keys =
     curve === undefined ? undefined : { hasAllowlist: Object.hasOwn(asDictionary(curve), 'allowedKeysFile') };
   const missing = missingProtection(address, hasCredentials(root), keys);
-  if (missing !== undefined) document.report(at, UNPROTECTED[missing]);
-  return missing === undefined;
+  if (missing === undefined) return true;
+  document.report(at, UNPROTECTED[missing]);
+  // Either remedy turns authentication on, which a cluster's NATS then needs too.
+  if (!hasCredentials(root)) document.noteRemedy(root, 'tokens', ['any token']);
+  return false;
 }
 
 export function checkHttp(document: JsonDocument, root: Dictionary, listening: Listening[]): void {

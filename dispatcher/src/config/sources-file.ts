@@ -15,6 +15,7 @@ import { byPlace, readBytes } from './load.js';
 import { Placeholders } from './placeholders.js';
 import { ConfigurationError, formatPath } from './problems.js';
 import { ReferencedFiles } from './referenced-files.js';
+import { checkRemovedOptions } from './removed-options.js';
 import type { ConfigurationInput, ServiceInput } from './schema.js';
 import { configurationSchema, fileOptions } from './schema.js';
 import { validate } from './validator.js';
@@ -127,6 +128,7 @@ export class SourcesFile {
     const placeholders = new Placeholders(document, options);
     const files = new ReferencedFiles(document, options);
     const included = new Contracts(document, options);
+    checkRemovedOptions(document);
     if (value !== undefined) checkSchema(document, validate);
     if (isObject(value)) {
       sourceSettings.check(value, [], (at, message) => document.report(at, message));

@@ -63,9 +63,6 @@ export function errorRulesOf(given: Out<typeof errors> = []): readonly ErrorRule
   return 'message' in given ? [{ ...given, has: given.message, action: 'refuse' }] : given;
 }
 
-const ACCEPT_REMOVED =
-  '"accept" has been removed: write "data" if the body is the result, or "empty" if the response means an empty list';
-
 /**
  * Checks the `errors` of a source or service.
  * @param source The entry in `sources`.
@@ -78,6 +75,5 @@ export function checkRules(problems: Problems, at: Path, rules: unknown, source:
     if (action === 'renew' && source.oauth === undefined) problems.report(path, '"renew" requires "oauth"');
     if (action === 'empty' && isFeed)
       problems.report(path, '"empty" applies only to polls; a feed empties its table with "messages.snapshot"');
-    if (action === 'accept') problems.report(path, ACCEPT_REMOVED);
   }
 }

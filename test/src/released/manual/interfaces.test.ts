@@ -1,13 +1,15 @@
 // Compares the current build with the last release on everything that its manual shows, including the excerpts that
 // cannot run and the options that no example uses.
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { curveKeyPair } from '@trunkline/proto/zmq';
 import { parse } from 'jsonc-parser';
 import { CLEAN, succeed } from '../../python/programs.js';
 import { temporaryFolder } from '../../support/cli-daemon.js';
 import { runScript } from '../../support/command.js';
+import { writeKeys } from '../../support/keys.js';
 import { LAST_RELEASE, pythonTool, requires } from '../../support/requirements.js';
 import { buildRelease, current, type Version } from '../versions.js';
 import { assertAccepted } from './differences.js';
@@ -176,3 +178,15 @@ test(
     t.diagnostic(`${before.length} names`);
   },
 );
+
+test('1.5.0 accepts the configurations whose breaks `check` reports in one run', history, async (t) => {
+  const folder = temporaryFolder(t);
+  cpSync(join(current.root, 'test/fixtures/configuration-1.5'), folder, { recursive: true });
+  writeKeys(folder, { own: curveKeyPair(), allowed: [] });
+  const files = globSync(join(folder, '*.jsonc'));
+  assert.equal(files.length, 3);
+  const { command } = await buildRelease('1.5.0');
+  const running = runScript(t, [command, 'check', '--without-secrets', ...files]);
+  await running.exited;
+  assert.equal(running.out.match(/ is valid$/gm)?.length, files.length, running.out);
+});
