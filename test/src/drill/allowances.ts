@@ -63,7 +63,7 @@ const FAILURES: readonly Allowance[] = [
     during: CLUSTER_UPGRADE,
     when: whileAllDown(DISPATCHER),
     error: new RegExp(`^\\S+ 503 |${NOT_RUNNING.source}`),
-    page: 'upgrading.md',
+    page: 'upgrading-from-1.5.md',
     sentence: 'HTTP requests fail from the shutdown of the last node until the first new node is ready.',
   },
   {
@@ -119,8 +119,8 @@ const COSTS: readonly Allowance[] = [
     // A stream is polled once its reader has reconnected.
     lagMs: RECONNECT_MS,
     maxFactor: 2,
-    page: 'upgrading.md',
-    sentence: 'an HTTP source polls each [saved result](source-reference.md#saved-results) once more',
+    page: 'upgrading-from-1.5.md',
+    sentence: 'an HTTP source polls each saved result once more',
   },
 ];
 
@@ -284,7 +284,7 @@ const OLD_VIEWS: Allowance = {
   workload: /-admin-view$/,
   during: CLUSTER_UPGRADE,
   when: wholeEvent,
-  page: 'upgrading.md',
+  page: 'upgrading-from-1.5.md',
   sentence: 'A live admin view of 1.5.0 that moves to another old node stops updating until it reaches a new one.',
 };
 

@@ -152,7 +152,7 @@ async function roll(system: System, order: readonly string[]): Promise<void> {
 }
 
 /**
- * Upgrades the dispatchers as docs/upgrading.md says. The application keeps the SDKs of the last release until an event
+ * Upgrades the dispatchers as the manual says. The application keeps the SDKs of the last release until an event
  * restarts its process.
  */
 async function upgrade(system: System): Promise<void> {

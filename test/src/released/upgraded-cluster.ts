@@ -29,7 +29,7 @@ export async function viewOf(released: Version, address: string): Promise<CopyRo
   return ((await client.request(0, { params: { show: 'nodes' } })).json() as { items: CopyRow[] }).items;
 }
 
-/** The step of a rollback that docs/upgrading.md gives as `nats stream edit`. */
+/** The step of a rollback that docs/upgrading-from-1.5.md gives as `nats stream edit`. */
 export async function releaseBucket({ nats }: ReplicatedCluster): Promise<void> {
   const client = await connect({ servers: nats.url });
   const { streams } = await jetstreamManager(client);

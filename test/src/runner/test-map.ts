@@ -109,6 +109,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
   deploy: ['deploy'],
   docs: MANUAL_CHECKS,
   'docs/tutorial.md': [...MANUAL_CHECKS, 'docs/tutorial', 'cli/template'],
+  'docs/upgrading-from-1.5.md': [...MANUAL_CHECKS, 'released/manual/differences', 'drill/allowances'],
   'docs/monitoring': ['monitoring'],
   examples: ['examples'],
   'examples/login': ['dispatcher/http/clients/login', 'browser/notifications'],
@@ -125,6 +126,7 @@ export const TEST_MAP: Readonly<Record<string, readonly string[]>> = {
 
   'test/*': ['runner'],
   'test/accepted-differences.txt': ['released/manual'],
+  'test/fixtures/configuration-1.5': ['dispatcher/config/from-1.5', 'released/manual/interfaces'],
   'test/conformance.mjs': ['conformance'],
   'test/fixtures': [BASIC, 'dispatcher/stores'],
   'test/runners': ['package'],

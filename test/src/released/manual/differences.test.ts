@@ -6,17 +6,19 @@ import {
   assertAccepted,
   INTERFACE_CHECKS,
   parseDifferences,
+  UPGRADE_PAGE,
   upgradeSteps,
 } from './differences.js';
 import { LONG_RUNNERS, SHORT_RUNNERS } from './runners.js';
 
-test('every accepted difference names a check, and an upgrade step of the changelog', () => {
+test('every accepted difference names a check, and a step of the upgrade page', () => {
   const checks = [...INTERFACE_CHECKS, ...[...SHORT_RUNNERS, ...LONG_RUNNERS].map(({ file }) => file)];
-  const steps = upgradeSteps(read('CHANGELOG.md'));
+  const steps = upgradeSteps(read(UPGRADE_PAGE));
   assert.ok(steps.length > 0);
+  assert.equal(new Set(steps).size, steps.length, 'two steps have the same first cell');
   for (const { check, name, step } of acceptedDifferences()) {
     assert.ok(checks.includes(check), `there is no check "${check}"`);
-    assert.ok(steps.includes(step), `"${check}: ${name}" needs the upgrade step "${step}" in CHANGELOG.md`);
+    assert.ok(steps.includes(step), `"${check}: ${name}" needs the upgrade step "${step}" in ${UPGRADE_PAGE}`);
   }
 });
 
@@ -28,10 +30,11 @@ test('a line without a check or an upgrade step is refused', () => {
     assert.throws(() => parseDifferences(`\n${line}`), /:2: expected/);
 });
 
-test('only an entry under "Upgrade steps" is an upgrade step', () => {
-  const changelog =
-    '## 2\n\n### Upgrade steps\n\n- **Do\n  this.** Or **that**.\n- **Next**, too.\n\n### New\n\n- **Other.**\n';
-  assert.deepEqual(upgradeSteps(changelog), ['Do this.', 'Next']);
+test('only a row of a table that starts with "If you" is an upgrade step', () => {
+  const table = (head: string, ...rows: string[]) =>
+    [`| ${head} | After |`, '|---|---|', ...rows.map((row) => `| ${row} | Other |`)].join('\n');
+  const page = `## A\n\n${table('Version', 'Old')}\n\n${table('If you', 'Set `a`', 'Call b')}\n`;
+  assert.deepEqual(upgradeSteps(page), ['Set `a`', 'Call b']);
 });
 
 test('a check fails for a failure that is not listed, and for a listed case that works', () => {

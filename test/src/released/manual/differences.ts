@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { read } from '../../docs/repository.js';
 
 export const DIFFERENCES_FILE = 'test/accepted-differences.txt';
+export const UPGRADE_PAGE = 'docs/upgrading-from-1.5.md';
 
 /** The checks of `interfaces.test.ts` and `src/api`. Every runner in `runners.ts` is a further check, named after its file. */
 export const INTERFACE_CHECKS = ['types', 'configuration', 'option', 'command', 'python', 'api'] as const;
@@ -10,7 +11,7 @@ export const INTERFACE_CHECKS = ['types', 'configuration', 'option', 'command', 
 export interface Difference {
   readonly check: string;
   readonly name: string;
-  /** The bold sentence that starts the upgrade step. */
+  /** The first cell of the upgrade step's row. */
   readonly step: string;
 }
 
@@ -26,13 +27,13 @@ export function parseDifferences(text: string): Difference[] {
 
 export const acceptedDifferences = (): Difference[] => parseDifferences(read(DIFFERENCES_FILE));
 
-/** Returns the bold sentence of each entry under a heading "Upgrade steps". */
-export function upgradeSteps(changelog: string): string[] {
-  return changelog
-    .split(/^(?=#+ )/m)
-    .filter((section) => /^#+ Upgrade steps$/m.test(section))
-    .flatMap((section) => [...section.matchAll(/^- \*\*(.+?)\*\*/gms)])
-    .map(([, sentence]) => sentence!.replaceAll(/\s+/g, ' '));
+/** Returns the first cell of each row in the tables of steps, whose first column is "If you". */
+export function upgradeSteps(page: string): string[] {
+  return page
+    .split('\n\n')
+    .filter((block) => block.startsWith('| If you |'))
+    .flatMap((table) => table.trimEnd().split('\n').slice(2))
+    .map((row) => row.split('|')[1]!.trim());
 }
 
 export interface Outcome {
