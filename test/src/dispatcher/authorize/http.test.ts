@@ -61,6 +61,18 @@ test('a removed member gets no value, cached answer, ETag match or HEAD', async 
   assert.deepEqual(await statuses(ADA), [200, 304, 200, 200, 200, 200, 200]);
 });
 
+test('HEAD of an event stream fails if its authorizer does', async (t) => {
+  const { shop } = await start(t);
+  const provider = await shop.provider();
+  provider.on('error', () => {});
+  provider.provide(MEMBER, () => assert.fail('the database is down'));
+  const response = await fetch(shop.url(urlOf(INBOX, 'stream')), {
+    method: 'HEAD',
+    headers: { ...SSE, ...bearer(BOB) },
+  });
+  assert.equal(response.status, 502);
+});
+
 test('an event stream disconnects while the authorizer is down, and resumes only for a member', async (t) => {
   const { serve, remove, post, open } = await start(t);
   const provider = await serve();

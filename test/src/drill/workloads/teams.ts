@@ -104,6 +104,19 @@ class Seat {
     }
   }
 
+  /** A stream that has ended cannot be resumed, so this opens a new one. */
+  private async followOverHttp(): Promise<never> {
+    const { app, params, hosts } = this;
+    const path = `/services/team-news/stream?params.team=${params.team}`;
+    const route = { host: app.settings.balancer ?? hosts[0]!, watchdogMs: PATIENT_MS };
+    for (; ; await sleep(TICK_MS)) {
+      const stay = new AbortController();
+      const received = (row: Stamp) => this.received('HTTP event', row);
+      const status = (state: string) => void (state === 'ended' && stay.abort());
+      await readEvents(app, path, { received, status, gap() {} }, stay.signal, route);
+    }
+  }
+
   private get requests(): Record<string, () => Promise<unknown>> {
     const { app, client, params, execution, hosts } = this;
     const url = (service: string, verb: string) => `/services/team-${service}/${verb}?params.team=${params.team}`;
@@ -131,12 +144,9 @@ class Seat {
   }
 
   use(): void {
-    const { app, params, hosts } = this;
     void this.follow('event', 0);
     void this.follow('slowly read event', 2 * TICK_MS);
-    const page = { received: (row: Stamp) => this.received('HTTP event', row), status() {}, gap() {} };
-    const [path, host] = [`/services/team-news/stream?params.team=${params.team}`, app.settings.balancer ?? hosts[0]!];
-    void readEvents(app, path, page, new AbortController().signal, { host, watchdogMs: PATIENT_MS });
+    void this.followOverHttp();
     const requests = Object.entries(this.requests);
     setInterval(() => this.ask(requests[randomInt(requests.length)]!), 2 * TICK_MS);
   }
