@@ -40,7 +40,7 @@ export class Dispatcher {
   /** @internal */
   readonly host: SessionHost;
   /** @internal */
-  readonly peers: Map<number, Peer>;
+  readonly peers: ReadonlyMap<number, Peer>;
   /** @internal */
   readonly peerTable: PeerTable;
   /** @internal */

@@ -1,4 +1,11 @@
-import { MAX_DELAY, type SessionContext, Timer, type TimerOwner, TrunklineError } from '@trunkline/proto/internal';
+import {
+  MAX_DELAY,
+  type SessionContext,
+  Timer,
+  type TimerOwner,
+  TrunklineError,
+  TurnoverSet,
+} from '@trunkline/proto/internal';
 import type { Principal } from './access.js';
 import type { Revocation } from './audit.js';
 
@@ -33,7 +40,7 @@ export class LivePrincipal implements TimerOwner {
   private end = 0;
 
   constructor(
-    private readonly all: Set<LivePrincipal>,
+    private readonly all: TurnoverSet<LivePrincipal>,
     private readonly time: ExpiryClock,
     private principal: Principal,
     private readonly holder: PrincipalHolder,
@@ -118,7 +125,7 @@ export class LivePrincipal implements TimerOwner {
 
 /** The principals of all open sessions, AMQP connections and HTTP live views. */
 export class LivePrincipals {
-  private readonly all = new Set<LivePrincipal>();
+  private readonly all = new TurnoverSet<LivePrincipal>();
   /** Counts the calls of `verifyTokens`, so that a newer call ends the work of an older one. */
   private round = 0;
 
@@ -130,7 +137,7 @@ export class LivePrincipals {
   }
 
   values(): IterableIterator<LivePrincipal> {
-    return this.all.values();
+    return this.all[Symbol.iterator]();
   }
 
   /** Verifies every JWT in use again, once per distinct token, and revokes the principals whose token is rejected. */

@@ -1,3 +1,4 @@
+import { TurnoverSet } from '@trunkline/proto/internal';
 import type { Principal } from '../access/access.js';
 import { networkOf } from '../access/rate-limits.js';
 
@@ -44,7 +45,7 @@ export class StreamUsage {
 /** The resources of one user across all of its sessions. Clients without a name are one user per address. */
 export class User {
   /** The open sessions and AMQP connections. */
-  readonly sessions = new Set<object>();
+  readonly sessions = new TurnoverSet<object>();
   /** The highest number of sessions that were open at the same time. */
   mostSessions = 0;
   /** Number of subscriptions and queue consumers in the open sessions. */

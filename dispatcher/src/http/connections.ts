@@ -151,7 +151,7 @@ export class HttpConnections {
     connection.response = response;
     if (response.shouldKeepAlive && (this.reuse !== 'allowed' || !this.keepAlive(connection)))
       announceClose(connection);
-    if (hasBody(request)) lingerOnClose(request);
+    if (hasBody(request)) request.socket.destroySoon = lingeringClose(request);
     const { socket } = request;
     response.on('close', () => {
       this.finished(connection);
@@ -307,11 +307,13 @@ const hasBody = ({ headers }: IncomingMessage): boolean =>
 /**
  * Delays the close of a connection until the request's body has arrived (RFC 9112 §9.6). Closing a socket with unread
  * data resets it, and a client that is still sending then never reads the response. The request timeout bounds the
- * delay. Node.js has no option for this, and calls `destroySoon` after the last response of a connection.
+ * delay. Node.js has no option for this, and calls `destroySoon` after the last response of a connection. The function
+ * is returned, because V8 creates a literal that is assigned to a property in the old generation, where it would keep
+ * the request until a full collection.
  */
-function lingerOnClose(request: IncomingMessage): void {
+function lingeringClose(request: IncomingMessage): () => void {
   const { socket } = request;
-  socket.destroySoon = () => {
+  return () => {
     const close = () => Socket.prototype.destroySoon.call(socket);
     if (request.complete) close();
     else {

@@ -1,4 +1,4 @@
-import { PEER_TIMED_OUT, type Session, type TrunklineError } from '@trunkline/proto/internal';
+import { PEER_TIMED_OUT, type Session, type TrunklineError, TurnoverMap } from '@trunkline/proto/internal';
 import { NODE, type Principal } from '../access/access.js';
 import type { LivePrincipal } from '../access/live-principals.js';
 import type { Core } from '../core/core.js';
@@ -15,7 +15,7 @@ const SILENT_CONSUMER =
 /** Tracks all open sessions and recently lost sessions. */
 export class PeerTable {
   /** Open sessions by the session ID used in views, logs and admin calls. */
-  readonly present = new Map<number, Peer>();
+  readonly present = new TurnoverMap<number, Peer>();
   readonly former: FormerPeers;
   private next = 1;
 

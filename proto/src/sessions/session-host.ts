@@ -2,6 +2,7 @@ import { TrunklineError } from '../errors.js';
 import { reportFault } from '../fault.js';
 import type { Link, LinkEvents } from '../ports.js';
 import { Timer, type TimerOwner } from '../timers.js';
+import { TurnoverMap } from '../turnover.js';
 import { headerFault, OFFSET, readU32, Type, VERSION } from '../wire/header.js';
 import * as payload from '../wire/payload.js';
 import { sameBytes, singleMessage } from '../wire/single-message.js';
@@ -51,7 +52,7 @@ const SMALL_BATCH = 256 * 1024;
  * @internal
  */
 export class SessionHost implements LinkEvents, TimerOwner {
-  private readonly sessions = new Map<Link, Session>();
+  private readonly sessions = new TurnoverMap<Link, Session>();
   /** The newest session of each peer process, by instance ID. */
   private readonly newest = new Map<string, Session>();
   private readonly busy = new Set<Session>();

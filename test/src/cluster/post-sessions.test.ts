@@ -3,9 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Daemon } from '@trunkline/dispatcher';
+import type { TurnoverMap } from '@trunkline/proto/internal';
 import { type Session, silentLog, Timers } from '@trunkline/proto/internal';
 import { PostSessions } from '../../../dispatcher/dist/cluster/queues/post-sessions.js';
 import type { NodeNetwork, NodeSession } from '../../../dispatcher/dist/cluster/rpc/node-session.js';
+import type { Peer } from '../../../dispatcher/dist/peers/peer.js';
 import { namedToken } from '../dispatcher/access/secured-daemon.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { NatsServer } from '../support/nats-server.js';
@@ -23,7 +25,8 @@ const settings = {
 };
 
 /** Records the sessions in which a home receives posts. While `held` is set, it takes the place of their input. */
-function watchPosts({ dispatcher: { peers } }: Daemon) {
+function watchPosts({ dispatcher }: Daemon) {
+  const peers = dispatcher.peers as TurnoverMap<number, Peer>;
   const watch = { sessions: [] as Session[], held: undefined as (() => void)[] | undefined };
   const add = peers.set.bind(peers);
   peers.set = (id, peer) => {

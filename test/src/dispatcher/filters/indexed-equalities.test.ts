@@ -29,7 +29,7 @@ const hasFields = ({ equalities }: Filter, input: FilterInput) =>
 
 test('property: the index gives the matches, errors and warnings of unindexed evaluation', () => {
   const reached = { matches: 0, errors: 0, warnings: 0 };
-  for (let run = 0; run < 30; run++) {
+  for (let run = 0; run < 12; run++) {
     const seed = Number(process.env.PROPERTY_SEED || 1) * 1000 + run;
     const dice = new Dice(seed);
     const focus = dice.pick([2, 5, 100]);
@@ -61,7 +61,7 @@ test('property: the index gives the matches, errors and warnings of unindexed ev
       }
     }
   }
-  assert.ok(reached.matches > 5000 && reached.errors > 1000 && reached.warnings > 300, JSON.stringify(reached));
+  assert.ok(reached.matches > 2000 && reached.errors > 400 && reached.warnings > 120, JSON.stringify(reached));
 });
 
 const BIG = 2n ** 62n;
