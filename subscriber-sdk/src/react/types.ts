@@ -111,7 +111,7 @@ interface CommandFields<Status, Value, Error> {
   readonly value: Value;
   /** The error, if the status is `failed` or `unknown`. */
   readonly error: Error;
-  /** Why the params were refused. It is empty unless the error's code is PARAMS_INVALID. */
+  /** Why the params were refused. It is empty unless the code is PARAMS_INVALID or the handler has named fields. */
   readonly issues: readonly ValidationIssue[];
 }
 

@@ -11,7 +11,7 @@ import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { freePort } from '../support/process-system.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { fileOf, snippets } from './react-site.js';
+import { nextFiles } from './react-site.js';
 
 const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1', 'zod@4.7.3'];
 /** Next.js installs these itself if they are missing. */
@@ -63,11 +63,8 @@ test("the React guide's Next.js application", requires('npm-registry', 'chromium
     mkdirSync(dirname(join(installation.folder, file)), { recursive: true });
     installation.write(file, code);
   }
-  for (const code of snippets) {
-    const file = fileOf(code);
-    if (file !== undefined) installation.write(file, code.replace('ws://127.0.0.1:7480', local.address));
-  }
-  installation.write('next.config.mjs', /^\/\/ next\.config\.mjs\n(.*)/m.exec(read('docs/react.md'))![1]!);
+  for (const [file, code] of nextFiles) installation.write(file, code.replace('ws://127.0.0.1:7480', local.address));
+  installation.write('next.config.mjs', read('examples/next/next.config.mjs'));
   const options = { cwd: installation.folder, env: { NEXT_TELEMETRY_DISABLED: '1' } };
   const next = join(installation.folder, 'node_modules/next/dist/bin/next');
 

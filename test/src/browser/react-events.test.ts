@@ -8,7 +8,7 @@ import { Browser } from '../support/browser.js';
 import { requires } from '../support/requirements.js';
 import { SECRET, signWithSecret } from '../support/shared-secret.js';
 import { until } from '../support/wait.js';
-import { snippets, startSite } from './react-site.js';
+import { snippetWith, startSite } from './react-site.js';
 
 /** A page whose `show(props)` renders the hook at once. `seen` lists the events with the `label` of their handler. */
 const probe = `
@@ -232,7 +232,7 @@ test('useEvents', requires('chromium'), async (t) => {
 });
 
 test("the React guide's inbox reloads from the application after a gap", requires('chromium'), async (t) => {
-  const code = `${snippets[1]!.replace('5000', '100')}
+  const code = `${snippetWith('function Inbox').replace('5000', '100')}
     import { createRoot } from 'react-dom/client';
     createRoot(document.body.appendChild(document.createElement('main'))).render(<App user="ada" token="" />);`;
   const [browser, { origin, target, routes }] = await Promise.all([Browser.start(t), startSite(t, [code])]);

@@ -3,13 +3,17 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { type AddressInfo, connect } from 'node:net';
 import type { TestContext } from 'node:test';
 import { build } from 'esbuild';
-import { read, root } from '../docs/repository.js';
+import { filesUnder, read, root } from '../docs/repository.js';
 
 /** The examples of the React guide. */
 export const snippets = [...read('docs/react.md').matchAll(/^```tsx\n([\s\S]*?)^```/gm)].map(([, code]) => code!);
 
-/** Returns the path that an example names in its first line. */
-export const fileOf = (snippet: string) => /^\/\/ (\S+\.tsx)\n/.exec(snippet)?.[1];
+export const snippetWith = (text: string) => snippets.find((code) => code.includes(text))!;
+
+/** The components of the Next.js example, each with its path in the application. */
+export const nextFiles = filesUnder('examples/next', '.tsx').map(
+  (path) => [path.slice('examples/next/'.length), read(path)] as const,
+);
 
 export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;
 

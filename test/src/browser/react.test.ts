@@ -9,13 +9,13 @@ import { TrunklineProvider, useClient, useTable, useValue } from '@trunkline/sub
 import { build } from 'esbuild';
 import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';
-import { root } from '../docs/repository.js';
+import { blocksOf, root } from '../docs/repository.js';
 import { run } from '../package/installation.js';
 import { Browser } from '../support/browser.js';
 import { InProcessDaemon, quiet } from '../support/in-process-daemon.js';
 import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
-import { fileOf, snippets, startSite } from './react-site.js';
+import { nextFiles, snippets, snippetWith, startSite } from './react-site.js';
 
 /** A page whose `show(provider, hook, ...args)` renders one hook, and whose `state` is that hook's result. */
 const probe = `
@@ -58,23 +58,28 @@ export const mockedValue: ReturnType<typeof useValue> = { value: undefined, ...s
 export const general: UseTableOptions = {} as UseTableOptions<number>;
 useValue(1001, { symbol: '' }, {} as UseTableOptions<number>).value?.toFixed();`;
 
-test('the examples of the React guide compile in strict mode, and the first has at most 15 lines', async (t) => {
+test('the examples of the React guide compile in strict mode, and the complete page has at most 15 lines', async (t) => {
   mkdirSync(join(root, 'test/dist/snippets'), { recursive: true });
   const folder = mkdtempSync(join(root, 'test/dist/snippets/react-'));
   t.after(() => rmSync(folder, { recursive: true }));
-  const files = [...snippets.slice(0, -1), snippets.at(-1) + typeChecks].map((code, index) => {
-    const file = join(folder, fileOf(code) ?? `${index}.tsx`);
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, code);
-    return file;
-  });
+  const examples = [...snippets.slice(0, -1), snippets.at(-1) + typeChecks].map(
+    (code, index) => [`${index}.tsx`, code] as const,
+  );
+  const files = [...examples, ...nextFiles, ['shop.ts', blocksOf('docs/contracts.md')('typescript')] as const].map(
+    ([name, code]) => {
+      const file = join(folder, name);
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, code);
+      return file;
+    },
+  );
   // `next.long.ts` compiles the examples with Next.js itself.
   files.push(join(folder, 'next.d.ts'));
   writeFileSync(files.at(-1)!, `declare module 'next/server' { export function connection(): Promise<void>; }`);
   const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin', 'tsc');
   const options = ['--ignoreConfig', '--strict', '--noEmit', '--jsx', 'react-jsx', '--module', 'preserve'];
   await run(t, root, process.execPath, tsc, ...options, '--skipLibCheck', ...files);
-  assert.ok(snippets[0]!.trim().split('\n').length <= 15);
+  assert.ok(snippetWith('createRoot').trim().split('\n').length <= 15);
 });
 
 test('on the server, the hooks are loading and nothing connects', (t) => {
@@ -124,7 +129,10 @@ test("a Server Component gets a client module that resolves to the same build as
 });
 
 test('React pages in StrictMode', requires('chromium'), async (t) => {
-  const [browser, { origin, target }] = await Promise.all([Browser.start(t), startSite(t, [snippets[0]!, probe])]);
+  const [browser, { origin, target }] = await Promise.all([
+    Browser.start(t),
+    startSite(t, [snippetWith('createRoot'), probe]),
+  ]);
   const services = [
     { code: 1100, keep: 'lastPerKey' },
     { code: '1-2', linger: '0s' },

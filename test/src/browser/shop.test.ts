@@ -1,4 +1,4 @@
-// Runs the programs of docs/commands.md with PostgreSQL and a browser.
+// Runs the programs of examples/checkout with PostgreSQL and a browser.
 import assert from 'node:assert/strict';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,9 +18,8 @@ import { ConsolePage } from './console-page.js';
 import { startSite } from './react-site.js';
 
 const LIMIT = 30_000;
-const guide = read('docs/commands.md');
-const blockOf = (start: string) => new RegExp(`^\`\`\`${start}\\n([\\s\\S]*?)^\`\`\``, 'm').exec(guide)![1]!;
-const app = `${blockOf('tsx')}
+const example = (name: string) => read(`examples/checkout/${name}`);
+const app = `${example('buy.tsx')}
 import { createRoot } from 'react-dom/client';
 import { TrunklineProvider } from 'trunkline/react';
 import { StrictMode } from 'react';
@@ -37,12 +36,14 @@ CREATE FUNCTION wait() RETURNS trigger LANGUAGE plpgsql AS $$
   BEGIN WHILE EXISTS (SELECT FROM gate) LOOP PERFORM pg_sleep(0.02); END LOOP; RETURN NEW; END $$;
 CREATE TRIGGER wait BEFORE UPDATE ON stock FOR EACH ROW EXECUTE FUNCTION wait();`;
 
-test('the shop of the guide to commands', requires('chromium', 'axe-core', 'postgresql', 'pg'), async (t) => {
+test('the checkout example', requires('chromium', 'axe-core', 'postgresql', 'pg'), async (t) => {
   const [browser, database, site] = await Promise.all([Browser.start(t), startPostgres(t), startSite(t, [app])]);
   const sql = async (text: string) => (await database.client(text)).trim();
-  await sql(blockOf('sql') + GATE);
+  await sql(example('schema.sql') + GATE);
   const http = { address: '127.0.0.1:0', origins: [site.origin] };
-  const { address, dispatcher } = await InProcessDaemon.start(t, JSON.parse(blockOf('json')), { http });
+  const { address, dispatcher } = await InProcessDaemon.start(t, JSON.parse(example('trunkline.json')).services, {
+    http,
+  });
   await using phone = await FaultyProxy.start(dispatcher.httpAddress!);
   site.target.port = Number(new URL(phone.address).port);
 
@@ -51,7 +52,7 @@ test('the shop of the guide to commands', requires('chromium', 'axe-core', 'post
   const packages = { trunkline: '.', pg: 'test/tools/node_modules/pg', '@types': 'node_modules/@types' };
   for (const [name, path] of Object.entries(packages)) symlinkSync(join(root, path), join(cwd, 'node_modules', name));
   for (const name of ['shop.mjs', 'caller.mjs'])
-    writeFileSync(join(cwd, name), blockOf(`js\\n// ${name}`).replace('tcp://127.0.0.1:7400', address));
+    writeFileSync(join(cwd, name), example(name).replace('tcp://127.0.0.1:7400', address));
   const isServed = () => dispatcher.registry.offers.of(1131).length > 0;
   const startShop = async () => {
     await until(() => !isServed(), 'the last provider has left', LIMIT);

@@ -24,7 +24,7 @@ async function installService(t: TestContext) {
   createSystemFolders(root);
   const ports = new Map<string, number>();
   for (const port of ['7400', '7480', '7481']) ports.set(port, await freePort());
-  const tutorial = read('docs/codes-tutorial.md').replace(/(?<=:)74\d\d\b/g, (port) => String(ports.get(port)));
+  const tutorial = read('examples/weather/README.md').replace(/(?<=:)74\d\d\b/g, (port) => String(ports.get(port)));
   const files = stepsOf(tutorial).flatMap((step) =>
     'file' in step && step.file === 'trunkline.json' ? step.text : [],
   );

@@ -31,7 +31,7 @@ test('the programs of the guide to contracts', async (t) => {
     await run(t, cwd, process.execPath, tsc, ...options, 'backend.ts', 'customer.ts');
     const backend = runScript(t, [TSX, 'backend.ts'], { cwd, env });
     const customer = runScript(t, [TSX, 'customer.ts'], { cwd, env });
-    assert.deepEqual([await customer.exited, customer.out], [0, '200\nboots has shipped\n']);
+    assert.deepEqual([await customer.exited, customer.out], [0, '200\n1\nboots has shipped\n']);
     assert.equal(await backend.kill(), 0);
   });
 

@@ -1,4 +1,5 @@
-// Takes every step of docs/codes-tutorial.md in an empty folder, and compares what appears with the printed output.
+// Takes every step of "Running without a contract" and the weather example in an empty folder, and compares what
+// appears with the printed output.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { temporaryFolder } from '../support/cli-daemon.js';
 import type { RunningCommand } from '../support/command.js';
 import { freePort } from '../support/process-system.js';
 import { until } from '../support/wait.js';
-import { read } from './repository.js';
+import { read, section } from './repository.js';
 import { start, stepsOf } from './steps.js';
 
 const LIMIT = 60_000;
@@ -54,7 +55,8 @@ export async function followTutorial(t: TestContext, install: string, cli = 'npx
   const running = new Map<string, RunningCommand>();
   let shown = async () => '';
   let compared = 0;
-  for (const step of stepsOf(read('docs/codes-tutorial.md'))) {
+  const beginning = section(read('docs/concepts.md'), '## Running without a contract').split('\n### ')[0]!;
+  for (const step of [beginning, read('examples/weather/README.md')].flatMap(stepsOf)) {
     if ('file' in step) writeFileSync(join(folder, step.file), moved(step.text));
     else if ('stop' in step) {
       const { pid, exited } = running.get(step.stop)!;

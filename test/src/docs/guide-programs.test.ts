@@ -16,14 +16,6 @@ function exampleIn(folder: string) {
   return { services: JSON.parse(read(`${folder}/trunkline.json`)).services, programs };
 }
 
-/** Returns the same for the code blocks of a page. */
-function exampleOn(page: string): ReturnType<typeof exampleIn> {
-  const text = read(page);
-  const blocks = [...text.matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm)];
-  const programs = blocks.map(([, file, code]) => [file!, code!] as const);
-  return { services: JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(text)![1]!), programs };
-}
-
 /** Starts an example's services, and writes its programs to a project that has the package `name` from `modules`. */
 async function follow(t: TestContext, example: ReturnType<typeof exampleIn>, modules: string, name: string) {
   const { address } = await InProcessDaemon.start(t, example.services);
@@ -61,7 +53,7 @@ test('the tracing example follows one trace through a call and a job', requires(
 });
 
 test('the protobuf example answers its caller, trunkline request --raw and a filter', async (t) => {
-  const { address, run } = await follow(t, exampleOn('docs/binary-bodies.md'), 'node_modules', 'protobufjs');
+  const { address, run } = await follow(t, exampleIn('examples/protobuf'), 'node_modules', 'protobufjs');
   const [provider, caller] = [run('provider.mjs'), run('caller.mjs')];
   assert.deepEqual([await caller.exited, caller.out], [0, '42.5\n'], caller.err + provider.err);
 

@@ -43,8 +43,8 @@ test('every code block that calls another system is run against its outages', ()
     'docs/tables.md': TABLES,
     'docs/providers.md': ['weather.example'],
     'docs/http.md': ['fetchEventSource'],
-    // `browser/react-events.test.ts` and `next.long.ts` make these routes fail.
-    'docs/react.md': ['/api/notifications', '/api/token'],
+    // `browser/react-events.test.ts` makes this route fail.
+    'docs/react.md': ['/api/notifications'],
   };
   for (const page of filesUnder('.', '.md').filter((path) => /^docs\/|^([\w-]+\/)?README/.test(path))) {
     const blocks = codeBlocks(page);

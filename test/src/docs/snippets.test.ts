@@ -67,15 +67,7 @@ async function outputOf(t: TestContext, page: string, address = ADDRESS): Promis
 test('only the pages covered by this file contain runnable TypeScript snippets', () => {
   assert.deepEqual(
     filesUnder('docs', '.md').filter((page) => snippetsOf(page).length > 0),
-    [
-      'docs/embedding.md',
-      'docs/provider-reference.md',
-      'docs/providers.md',
-      'docs/push.md',
-      'docs/queues.md',
-      'docs/sdk.md',
-      'docs/subscribers.md',
-    ],
+    ['docs/embedding.md', 'docs/providers.md', 'docs/push.md', 'docs/queues.md', 'docs/sdk.md', 'docs/subscribers.md'],
   );
 });
 
@@ -98,16 +90,14 @@ test('the programs of trunkline init compile in strict mode, as JavaScript and a
   await compile(t, programs.map(read), 'mjs');
 });
 
-test('the modules of the guide compile in strict mode, pass its test, and run with its configuration', async (t) => {
+test("the modules of the guide compile in strict mode, pass the example's test, and run with its configuration", async (t) => {
   const page = read('docs/modules.md');
   const files = [...page.matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm)];
-  const folder = await compile(
-    t,
-    files.map(([, , code]) => code!),
-    'mjs',
-  );
+  const example = (name: string) => read(`examples/return-handlers/${name}`);
+  const folder = await compile(t, [...files.map(([, , code]) => code!), example('deadband.test.mjs')], 'mjs');
+  assert.ok(example('deadband.mjs').endsWith(files[0]![2]!), 'the example has the handler of the guide');
   for (const [, name, code] of files) await writeFile(join(folder, name!), code!);
-  const tested = run(t, join(folder, 'deadband.test.mjs'));
+  const tested = run(t, join(root, 'examples/return-handlers/deadband.test.mjs'));
   assert.equal((await once(tested.child, 'close'))[0], 0, tested.output());
   assert.match(tested.output(), /the deadband skips small changes/);
 
@@ -167,7 +157,7 @@ test('the provider and subscriber examples compile and run against a dispatcher'
     log: { level: 'error' },
   });
   const address = daemon.dispatcher.addresses[0]!;
-  const snippets = ['docs/providers.md', 'docs/provider-reference.md', 'docs/subscribers.md'].flatMap(snippetsOf);
+  const snippets = ['docs/providers.md', 'docs/subscribers.md'].flatMap(snippetsOf);
   assert.ok(snippets.length >= 3);
   for (const snippet of snippets)
     assert.ok(snippet.includes(ADDRESS), 'a snippet does not connect to the demo address');

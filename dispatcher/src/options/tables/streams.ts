@@ -168,7 +168,7 @@ export const serviceOptions = {
     .default('0s')
     .convert(unlessZero),
   loadWait: durationOrZero(
-    'How long a handler may take to send its value or [complete its table](provider-reference.md#current-state) before a warning is logged. `"0s"` declares that it sends only changes, so that subscribers wait for no state. With `cache` and `keep`, an HTTP `value` waits this long for the end of a stream.',
+    'How long a handler may take to send its value or [complete its table](providers.md#current-state) before a warning is logged. `"0s"` declares that it sends only changes, so that subscribers wait for no state. With `cache` and `keep`, an HTTP `value` waits this long for the end of a stream.',
   )
     .default('3s')
     .convert((ms) => (ms === LOAD_WAIT ? undefined : ms)),

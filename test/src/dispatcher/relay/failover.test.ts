@@ -1,4 +1,4 @@
-// A stream tries the other entries of `providers` when its own cannot serve it (docs/provider-reference.md).
+// A stream tries the other entries of `providers` when its own cannot serve it (docs/providers.md).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SendHandler } from '@trunkline/dispatcher';

@@ -1,4 +1,4 @@
-// A request returns from a standby that sends no response (docs/provider-reference.md#passive-standbys).
+// A request returns from a standby that sends no response (docs/providers.md#passive-standbys).
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TrunklineError } from '@trunkline/proto';

@@ -1,4 +1,4 @@
-// The rules for a retained state under `staleAfter` and `failoverAfter` (provider-reference.md): accepting a request
+// The rules for a retained state under `staleAfter` and `failoverAfter` (providers.md): accepting a request
 // does not end an outage, and each standby of a silent source is trusted once.
 import type { Referee } from './trade-model.js';
 
