@@ -103,10 +103,8 @@ export class SourceModules {
     const probes = new Map<string, Probe>();
     for (const [, module] of modulesOf(definition)) {
       const probe = probes.get(module.path) ?? known.get(module.path);
-      probes.set(
-        module.path,
-        probe?.module.version === module.version ? probe : new Probe(module, this.closing.signal),
-      );
+      const isCurrent = probe?.module.version === module.version;
+      probes.set(module.path, isCurrent ? probe : new Probe(module, this.closing.signal));
     }
     return probes;
   }

@@ -115,12 +115,9 @@ export class ErrorRules {
       pointer === undefined ? undefined : scalarText(new Pointer(pointer).first(value));
     const text = rule.message === undefined ? undefined : (textAt(rule.message) ?? 'no text');
     const place = rule.headers === undefined ? '' : ` in the header ${Object.keys(rule.headers).join(' and ')}`;
-    const problem =
-      text !== undefined
-        ? `the source reported: ${excerptOf(this.redact(text))}`
-        : status === undefined || status < 300
-          ? `the source reported an error${place}`
-          : `the source answered ${status}${place && ` with an error${place}`}`;
+    let problem = `the source answered ${status}${place && ` with an error${place}`}`;
+    if (text !== undefined) problem = `the source reported: ${excerptOf(this.redact(text))}`;
+    else if (status === undefined || status < 300) problem = `the source reported an error${place}`;
     const seconds = secondsFrom?.startsWith('/')
       ? textAt(secondsFrom)
       : secondsFrom && header(secondsFrom.toLowerCase());

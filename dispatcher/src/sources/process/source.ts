@@ -100,26 +100,20 @@ export const backoff = (first: number, failures: number, longest = 0): number =>
   exponentialDelay(Math.min(MAX_BACKOFF, first), Math.max(MAX_BACKOFF, longest), failures - 1);
 
 /** A restartable timeout with a callback. A delay beyond the limit of a timer is shortened to that limit. */
-export class Timeout {
-  private readonly timer: Timer;
-
+export class Timeout extends Timer {
   constructor(
     private readonly timers: Timers,
     onTimer: () => void,
   ) {
-    this.timer = new Timer({ onTimer });
-  }
-
-  get active(): boolean {
-    return this.timer.active;
+    super({ onTimer });
   }
 
   start(delay: number): void {
-    this.timers.start(this.timer, Math.min(MAX_DELAY, Math.max(0, delay)));
+    this.timers.start(this, Math.min(MAX_DELAY, Math.max(0, delay)));
   }
 
   stop(): void {
-    this.timers.stop(this.timer);
+    this.timers.stop(this);
   }
 }
 

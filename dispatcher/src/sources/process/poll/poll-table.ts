@@ -62,8 +62,8 @@ export class PollTable<Service extends PolledService> {
     }
   }
 
-  find(target: Target<Service>): Poll[] {
-    return [this.polls.get(this.idOf(target) ?? '') ?? []].flat();
+  find(target: Target<Service>): Poll | undefined {
+    return this.polls.get(this.idOf(target) ?? '');
   }
 
   /** Returns the polls that an invalidation selects, and either all IDs that it concerns or those known to be spared. */
@@ -212,11 +212,8 @@ export class PollTable<Service extends PolledService> {
     const { batch, once } = service;
     const key = batch && keyOf(batch, params);
     // A batch remembers items as they were selected, so they belong to one definition of the service.
-    const owner = batch
-      ? writeJson({ ...service, ...POLL_LIMITS, contractBody: undefined })
-      : once
-        ? this.onceCount++
-        : '';
+    const selection = batch && writeJson({ ...service, ...POLL_LIMITS, contractBody: undefined });
+    const owner = selection ?? (once ? this.onceCount++ : '');
     // A result that was fetched for a verified user must not reach a client that merely names that user.
     const first = `${this.fetcher.identify(target, key)} ${owner}${service.perUser ? ' per user' : ''}`;
     const request = `${first}${this.fetcher.pagingOf?.(service) ?? ''}`;

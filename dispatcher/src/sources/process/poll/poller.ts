@@ -115,8 +115,8 @@ export class Poller<Service extends PolledService> implements Spender {
     const { params } = outlet.subscription;
     if (service.saveResults) this.clockWatch.check();
     // A reload can return a stream to a poll that it has left earlier, and whose values are older than its own.
-    for (const known of outlet.hasDelivered ? this.table.find({ service, params }) : [])
-      if (known.readers.size === 0 && known !== this.lastPolls.get(outlet)) this.table.forget(known);
+    const known = outlet.hasDelivered ? this.table.find({ service, params }) : undefined;
+    if (known?.readers.size === 0 && known !== this.lastPolls.get(outlet)) this.table.forget(known);
     const mayJoin = service.once && isShared(outlet.subscription);
     const poll = mayJoin ? this.table.useUnsent({ service, params }) : this.table.use({ service, params });
     const hasOtherValue = poll !== this.lastPolls.get(outlet);

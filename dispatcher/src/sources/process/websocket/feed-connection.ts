@@ -296,10 +296,8 @@ export class FeedConnection {
       else {
         const data =
           typeof message === 'string' || message instanceof Uint8Array ? message : String(encodePart(message));
-        this.client.context.trace?.(
-          'sent',
-          isLogin ? 'a message of "open" (hidden)' : typeof data === 'string' ? data : `${data.length} bytes`,
-        );
+        const shown = typeof data === 'string' ? data : `${data.length} bytes`;
+        this.client.context.trace?.('sent', isLogin ? 'a message of "open" (hidden)' : shown);
         socket.send(data);
       }
     }

@@ -138,12 +138,8 @@ export class Inbox {
     const now = context.clock.now();
     const named = [...group.topics].filter((topic) => topic.isSubscribed && topic.name === name);
     const unconfirmed = named.filter(({ isConfirmed }) => !isConfirmed);
-    const topics =
-      name === undefined
-        ? group.suspects(now, this.client.definition.timeout)
-        : unconfirmed.length > 0
-          ? unconfirmed
-          : named;
+    const addressed = unconfirmed.length > 0 ? unconfirmed : named;
+    const topics = name === undefined ? group.suspects(now, this.client.definition.timeout) : addressed;
     // An error that names no topic and follows no subscribe message can be retried only with a new connection.
     const isOfConnection = action === 'retry' && name === undefined && topics.length === 0;
     if (group.connection?.isLoggingIn || action === 'pause' || verdict.hasNewToken || isOfConnection) {
@@ -158,11 +154,8 @@ export class Inbox {
     const refused =
       name === undefined ? [] : topics.filter(({ hasWorked }) => reactionTo(verdict, hasWorked) === 'refuse');
     for (const topic of refused) this.refuse(topic, reason);
-    group.retry(
-      topics.filter((topic) => !refused.includes(topic)),
-      reason,
-      now,
-    );
+    const retried = topics.filter((topic) => !refused.includes(topic));
+    group.retry(retried, reason, now);
     group.connection?.wake();
   }
 }
