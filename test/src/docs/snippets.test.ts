@@ -104,6 +104,8 @@ test("the modules of the guide compile in strict mode, pass the example's test, 
   const { modules, services } = JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(page)![1]!, (key, value) =>
     key === 'path' ? join(folder, value) : value,
   );
+  // The change of status releases the held value, so that a pause between the two responses changes nothing.
+  modules.returnHandlers.debounce.options = { quietMs: 600_000 };
   const daemon = await startDaemon(t, {
     modules,
     services: [{ ...services[0], probeAfter: '50ms', probeMisses: 100 }],
@@ -113,6 +115,7 @@ test("the modules of the guide compile in strict mode, pass the example's test, 
   t.after(() => Promise.all([client.close(), provider.close()]));
   provider.provide(1001, (subscription) => {
     for (const text of ['first', 'last']) subscription.respond(text, { key: 'a' });
+    subscription.stale('maintenance');
   });
   const seen: string[] = [];
   client.on('application', (message) => void seen.push(message.text()));
