@@ -123,6 +123,9 @@ test('the site follows the index of the manual', requires('git', 'site-generator
       return until(() => page.run(holds).catch(() => false) as Promise<boolean>, `${selector} shows ${text}`);
     };
     await shows('.diagram svg', 'Running');
+    const clipped = `[...document.querySelectorAll('.diagram foreignObject')]
+      .filter((label) => label.firstChild.offsetHeight > label.height.baseVal.value + 1).map((label) => label.textContent)`;
+    assert.deepEqual(await page.run(clipped), []);
     await shows('aside a[href="/queues.html"]', 'Queue guide');
     await shows('pagefind-modal-trigger button', '');
     await page.run(`document.querySelector('pagefind-modal-trigger button').click()`);
