@@ -16,13 +16,14 @@ export function Teams() {
   const teams = useTable(contract.teams);
   const create = useCommand(contract.createTeam);
   const sorted = [...teams.rows.values()].sort((a, b) => a.name.localeCompare(b.name));
-  const chosen = useSyncExternalStore(onHashChange, () => location.hash.slice(1));
+  const named = useSyncExternalStore(onHashChange, () => location.hash.slice(1));
+  const chosen = named || String(sorted[0]?.id ?? '');
   const team = teams.rows.get(chosen)?.id;
 
-  const first = sorted[0]?.id;
+  // Once the address names the team, a change of the list cannot switch the page to another.
   useEffect(() => {
-    if (chosen === '' && first !== undefined) location.replace(`#${first}`);
-  }, [chosen, first]);
+    if (chosen !== named) location.replace(`#${chosen}`);
+  }, [chosen, named]);
 
   async function createAndOpen(name: string) {
     const result = await create.run({ name });

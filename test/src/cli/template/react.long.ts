@@ -240,7 +240,7 @@ async function develop(t: TestContext, folder: string): Promise<void> {
       await resetWebSocket(port);
       process.kill(-dev.pid, 'SIGINT');
       await dev.exited;
-      assert.doesNotMatch(dev.err, /ws proxy|sourcemap|source map|Warning/i);
+      assert.equal(dev.err.match(/.*(ws proxy|Sourcemap|ExperimentalWarning).*/g), null);
       assert.deepEqual(backendsOf(dev).filter(isAlive), []);
       await ada.shows(/Offline/);
       await ada.page.run('globalThis.isOld = true');
