@@ -294,13 +294,14 @@ test('a reader that stops holds back neither the provider nor memory, and is tol
   await until(
     async () => {
       for (let count = 0; count < 4; count++) if (!source.respond('x'.repeat(32_768))) await source.drained();
-      return site.sessions.length === 1 && first!.session.link.unsent! > 0 && first!.lost > 0;
+      // Events that only wait for the next flush are unsent too, but are not charged to the memory budget.
+      const isCharged = first!.session.link.unsent! > 0 && outboxes.bytes > first!.waitingBytes;
+      return site.sessions.length === 1 && isCharged && first!.lost > 0;
     },
-    'the reader with the short timeout is disconnected',
+    'one reader is disconnected, and the backlog of the other counts as memory',
     60_000,
   );
   assert.ok(first!.session.link.unsent! < 1024 * 1024);
-  assert.ok(outboxes.bytes > first!.waitingBytes);
   slow.response.resume();
   await slow.received('"reason":"overflow"');
   await site.cut(slow);
