@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { checkout } from '../lib/builds.mjs';
 import nats from '../systems/nats.mjs';
-import { openDispatcher } from './setup.mjs';
+import { openDispatcher, tokenOf } from './setup.mjs';
 
 const PYTHON = process.env.PYTHON ?? 'python3';
 const PROGRAM = join(import.meta.dirname, 'python/main.py');
 const [CALL, PLAIN_CALL, POOLED_CALL, COMMAND, TYPED_CALL, MANUAL_CALL] = [1, 2, 3, 4, 5, 6];
-const [TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PUBLIC, EVENTS, UNDECLARED, UNUSED] = [
+const [TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PER_USER, EVENTS, UNDECLARED, UNUSED] = [
   10, 11, 12, 13, 14, 15, 16, 17,
 ];
 const [QUEUE, ORDERED_QUEUE] = [30, 31];
@@ -26,7 +26,7 @@ const services = [
   { code: VALUE_QUERY, keep: 'last' },
   { code: MEMBER, perUser: true, ...team },
   { code: AUTHORIZED, authorize: MEMBER, ...team },
-  { code: PUBLIC, ...team },
+  { code: PER_USER, perUser: true, ...team },
   { code: EVENTS, serves: 'events', ...stream },
   { code: UNDECLARED, ...stream },
   { code: UNUSED, keep: 'last' },
@@ -56,16 +56,17 @@ const client = (step, first) => ({ step, first, measured: 'client' });
 const provider = (step) => ({ step, measured: 'provider' });
 const worker = (step, code) => client(`${step} ${code}`, `fill ${code}`);
 
-const comparison = (name, title, { sides: [own, other], ...rest }) => ({
+const comparison = (name, title, { sides: [own, other], user, ...rest }) => ({
   name: `python-${name}`,
   title: `Python: ${title}`,
   ...rest,
   async open(size, stack) {
-    const { url, token } = await openDispatcher(stack, { services });
+    const { url, token } = await openDispatcher(stack, { services, user });
     const server = stack.adopt(await nats.start(), (each) => each.stop('SIGKILL'));
     const processes = {};
     for (const role of ['provider', 'client']) {
-      processes[role] = startPython(stack, [role, String(size), url, token, server.url]);
+      const login = user !== undefined && role === 'client' ? await tokenOf(1) : token;
+      processes[role] = startPython(stack, [role, String(size), url, login, server.url]);
       await processes[role]('nothing');
     }
     const side = (options) => async () => {
@@ -132,10 +133,11 @@ const cases = () => [
     sides: [client('invalidate'), client('nats_notify')],
   }),
   comparison('authorizer', 'an authorizer and a query for N teams', {
-    baseline: 'the query alone',
+    baseline: 'a per-user query alone',
     unit: 'subscription',
     sizes: [50, 500],
-    sides: [provider(`open_teams ${AUTHORIZED}`), provider(`open_teams ${PUBLIC}`)],
+    user: { subscribe: [AUTHORIZED, PER_USER] },
+    sides: [provider(`open_teams ${AUTHORIZED}`), provider(`open_teams ${PER_USER}`)],
   }),
   comparison('events', 'a reader of events with N orders', {
     baseline: 'a stream without a kind',

@@ -18,7 +18,7 @@ from orders import Order, Summary, dumps, order, order_model, read_order, write_
 
 # The services of python.mjs.
 CALL, PLAIN_CALL, POOLED_CALL, COMMAND, TYPED_CALL, MANUAL_CALL = range(1, 7)
-TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PUBLIC, EVENTS, UNDECLARED, UNUSED = range(10, 18)
+TABLE_QUERY, VALUE_QUERY, MEMBER, AUTHORIZED, PER_USER, EVENTS, UNDECLARED, UNUSED = range(10, 18)
 IN_FLIGHT = 32
 # The approximate number of orders in one measurement.
 ORDERS = 3200
@@ -83,7 +83,7 @@ def provide(client, nats):
     async def member(team: int) -> bool:
         return True
 
-    @client.provide_query(range(AUTHORIZED, PUBLIC + 1), rerun=None)
+    @client.provide_query(range(AUTHORIZED, PER_USER + 1), rerun=None)
     async def team_order(team: int) -> dict:
         return ORDER_LIST[0]
 

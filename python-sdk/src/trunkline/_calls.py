@@ -18,7 +18,7 @@ from ._wire import HEADER_BYTES, Route, Run, Type
 MAX_EXECUTION = 256
 # The stream has had responses before the call joined it.
 JOINED_LATE = Gap(reason="late")
-_LIVE = payloads.Start(payloads.LIVE)
+_LIVE = payloads.Start.of(from_=payloads.LIVE)
 
 
 def _is_empty_tombstone(message: Message) -> bool:
@@ -61,7 +61,9 @@ class Call(Receiver):
 
     def request(self, session: Session) -> payloads.Request:
         start = self.position.next_start()
-        request = payloads.Request(self.id, self._params, start=start, call=True, execution=self._execution)
+        request = payloads.Request.of(
+            request=self.id, params=self._params, start=start, call=True, execution=self._execution
+        )
         if self.origin:
             # A resend rejoins its own run (M-185).
             resend = request.replace(origin=self.origin)

@@ -32,7 +32,7 @@ class Command(Reader):
 
     def __init__(self, table: RequestTable, code: int, params: object, key: str | None, trace: object) -> None:
         super().__init__(table, check_integer("code", code, 1, MAX_U32))
-        self._request = payloads.Request(
+        self._request = payloads.Request.of(
             params=encode_params(params),
             start=payloads.Start(payloads.LIVE),
             call=True,

@@ -101,7 +101,15 @@ def encode_meta(meta: Meta) -> bytes:
         encoded += varint_field(5, meta.ttl_ms)
     if meta.delay_ms:
         encoded += varint_field(6, meta.delay_ms)
-    encoded += _text(7, meta.id)
+    return _within_limit(encoded + _text(7, meta.id))
+
+
+def encode_key(key: str) -> bytes:
+    """Like `encode_meta` for a key alone, which is all that most rows have."""
+    return _within_limit(_text(2, key))
+
+
+def _within_limit(encoded: bytes) -> bytes:
     if len(encoded) > MAX_META:
         raise TrunklineError("META_INVALID", f"the metadata is {len(encoded)} bytes, but the limit is {MAX_META}")
     return encoded

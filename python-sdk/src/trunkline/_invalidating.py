@@ -2,7 +2,7 @@
 
 import asyncio
 import functools
-import secrets
+import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from time import monotonic
@@ -57,6 +57,8 @@ class Invalidator:
         self._pending: dict[int, _Pending] = {}
         self._unsent: dict[tuple[int, bytes], _Pending] = {}
         self._last_number = 0
+        # An application may seed the functions of `random` equally in several processes.
+        self._ids = random.Random()
         self._reviews = Deadlines()
         # Whether a delay has been logged since the last confirmation.
         self._is_failing = False
@@ -64,18 +66,17 @@ class Invalidator:
     async def invalidate(self, code: int, params: object) -> bool:
         try:
             check_integer("code", code, 1, MAX_U32)
-            encoded = encode_params(params) if isinstance(params, Mapping) else encode_stated_params(params)
+            encoded = encode_params(params) if isinstance(params, (dict, Mapping)) else encode_stated_params(params)
         except TrunklineError as error:
             report_failure(code, error)
             return False
         is_all = not encoded or len(encoded) > MAX_PARAMS or len(self._pending) >= MAX_PENDING
-        # An application may seed `random` equally in several processes.
-        fields = payloads.Invalidation(b"" if is_all else encoded, is_all, secrets.randbits(53))
+        fields = payloads.Invalidation(b"" if is_all else encoded, is_all, self._ids.getrandbits(53))
         # The change has happened, so the invalidation outlasts a caller that is cancelled.
         if (callers := self._add(code, fields).callers) is None:
             return False
-        callers.append(confirmed := asyncio.get_running_loop().create_future())
-        return await confirmed
+        callers.append(asyncio.get_running_loop().create_future())
+        return await callers[-1]
 
     def _add(self, code: int, fields: payloads.Invalidation) -> _Pending:
         if (equal := self._unsent.get((code, fields.params))) is not None:
@@ -109,7 +110,7 @@ class Invalidator:
         self._unsent.setdefault(pending.name, pending)
 
     def _stop_merging(self, pending: _Pending) -> None:
-        if self._unsent.get(pending.name) is pending:
+        if self._unsent and self._unsent.get(pending.name) is pending:
             del self._unsent[pending.name]
 
     def _review(self, number: int) -> None:

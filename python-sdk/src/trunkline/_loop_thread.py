@@ -1,6 +1,7 @@
 """The event loop behind a blocking client. It has its own thread, so heartbeats continue while the caller works."""
 
 import asyncio
+import functools
 import os
 import threading
 from collections.abc import Awaitable, Callable
@@ -9,8 +10,8 @@ from typing import Generic, TypeVar
 from . import _cancellation
 from ._errors import TrunklineError, log
 from ._gevent import confined_to_greenlet, warn_of_native_threads
+from ._inbox import Inbox
 from ._owner import check_process
-from ._threads import post
 
 T = TypeVar("T")
 
@@ -39,16 +40,19 @@ class _Crossing(Generic[T]):
         self.done = threading.Lock()
         self.done.acquire()
 
-    def start(self) -> None:
+    def start(self) -> bool:
+        """Returns whether the call has succeeded without a task."""
         try:
             if self._at_once is None or (result := self._at_once()) is None:
                 self._task = self._loop.create_task(self._run())
                 self._task.add_done_callback(self._on_done)
-                return
+                return False
             self._result = result
         except BaseException as error:
             self._error = error
+        has_succeeded = self._error is None
         self.done.release()
+        return has_succeeded
 
     async def _run(self) -> T:
         return await self._function()
@@ -79,6 +83,7 @@ class LoopThread:
         warn_of_native_threads()
         self.pid = os.getpid()
         self._loop = asyncio.new_event_loop()
+        self._inbox = Inbox(self._loop)
         self._stopping = asyncio.Event()
         # Reentrant, because a signal handler may call the client while its thread holds the lock.
         self._lock = threading.RLock()
@@ -109,11 +114,11 @@ class LoopThread:
         """
         self.check_caller()
         crossing = _Crossing(self._loop, function, at_once)
-        with self._lock:
-            if self._is_stopped:
-                raise LoopStoppedError
-            self._loop.call_soon_threadsafe(crossing.start)
         try:
+            with self._lock:
+                if self._is_stopped:
+                    raise LoopStoppedError
+                self._inbox.add(crossing.start)
             # Windows cannot interrupt a wait that has no timeout.
             while not crossing.done.acquire(timeout=1):
                 pass
@@ -141,10 +146,10 @@ class LoopThread:
 
         return self.wait(run)
 
-    def post(self, function: Callable[..., object], *args: object) -> None:
+    def post(self, function: Callable[..., None], *args: object) -> None:
         """Schedules a function without waiting for it."""
         if os.getpid() == self.pid:
-            post(self._loop, function, *args)
+            self._inbox.add(functools.partial(function, *args))
 
     def stop(self) -> None:
         with self._lock:

@@ -3,7 +3,6 @@
 import dataclasses
 import functools
 from collections.abc import Callable, Iterator
-from itertools import compress
 from typing import Any, NamedTuple, Self, get_args, get_origin
 
 VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
@@ -15,6 +14,8 @@ _ONE_BYTE = [bytes([each]) for each in range(128)]
 def varint(value: int) -> bytes:
     if value < 128:
         return _ONE_BYTE[value]
+    if value < 16384:
+        return bytes((value & 127 | 128, value >> 7))
     out = bytearray()
     while value > 127:
         out.append(value & 127 | 128)
@@ -80,32 +81,37 @@ class Payload:
     """
 
     def encode(self) -> bytes:
-        writers, optional, _ = _codec(type(self))
-        # The constructor sets the attributes in the order of the fields.
-        values = vars(self).values()
-        present = (
-            [each or (each is not None and name in optional) for name, each in vars(self).items()]
-            if optional
-            else values
-        )
+        writers, optional, _, _ = _codec(type(self))
         encoded = b""
-        for write, value in zip(compress(writers, present), compress(values, present), strict=False):
-            encoded += write(value)
+        for name, value in vars(self).items():
+            if value or (name in optional and value is not None):
+                encoded += writers[name](value)
         return encoded
 
     @classmethod
+    def of(cls, **fields: Any) -> Self:
+        """Like the constructor, but stores only the given fields, which also halves the time of `encode`.
+
+        The class provides the other defaults, so it must have no repeated field.
+        """
+        payload = object.__new__(cls)
+        payload.__dict__ = fields
+        return payload
+
+    @classmethod
     def decode(cls, data: bytes) -> Self:
-        payload, readers = cls(), _codec(cls).readers
+        _, _, readers, repeated = _codec(cls)
+        payload = cls() if repeated else object.__new__(cls)
         for number, wire_type, raw in read_fields(data):
             if number not in readers:
                 continue
-            name, expected, read, is_repeated = readers[number]
+            name, expected, read = readers[number]
             if wire_type == expected:
-                if is_repeated:
+                if name in repeated:
                     getattr(payload, name).append(read(raw))
                 else:
                     setattr(payload, name, read(raw))
-            elif is_repeated and wire_type == BYTES:
+            elif name in repeated and wire_type == BYTES:
                 at = 0
                 while at < len(raw):
                     value, at = _read_varint(raw, at)
@@ -116,21 +122,20 @@ class Payload:
 
     def replace(self, **changes: Any) -> Self:
         """Like `dataclasses.replace`, which takes five times as long."""
-        other = object.__new__(type(self))
-        other.__dict__ = vars(self) | changes
-        return other
+        return self.of(**vars(self) | changes)
 
 
 class _Codec(NamedTuple):
-    writers: list[Callable[[Any], bytes]]
+    writers: dict[str, Callable[[Any], bytes]]
     # The names of the fields that are sent although they are 0.
     optional: set[str]
-    # By field number: the name, the wire type, the conversion, and whether the field is repeated.
-    readers: dict[int, tuple[str, int, Callable[[Any], object], bool]]
+    # By field number: the name, the wire type and the conversion.
+    readers: dict[int, tuple[str, int, Callable[[Any], object]]]
+    repeated: set[str]
 
 
 def _build_codec(payload: Any) -> _Codec:
-    codec = _Codec([], set(), {})
+    codec = _Codec({}, set(), {}, set())
     for number, field in enumerate(dataclasses.fields(payload), 1):
         kind: Any = field.type
         is_repeated = get_origin(kind) is list
@@ -138,9 +143,11 @@ def _build_codec(payload: Any) -> _Codec:
             codec.optional.add(field.name)
         elif get_args(kind):
             kind = get_args(kind)[0]
-        codec.writers.append(_writer(number, kind, is_repeated=is_repeated))
+        if is_repeated:
+            codec.repeated.add(field.name)
+        codec.writers[field.name] = _writer(number, kind, is_repeated=is_repeated)
         wire_type = VARINT if kind in (int, bool, int | None) else BYTES
-        codec.readers[number] = (field.name, wire_type, _READERS.get(kind) or kind.decode, is_repeated)
+        codec.readers[number] = (field.name, wire_type, _READERS.get(kind) or kind.decode)
     return codec
 
 
@@ -165,4 +172,10 @@ def _writer(number: int, kind: Any, *, is_repeated: bool) -> Callable[[Any], byt
     if kind in (int, bool):
         tag = varint(number << 3)
         return lambda value: tag + varint(value)
-    return lambda value: bytes_field(number, value if isinstance(value, bytes) else value.encode())
+    tag = varint(number << 3 | BYTES)
+
+    def write_bytes(value: Any) -> bytes:
+        data: bytes = value if isinstance(value, bytes) else value.encode()
+        return tag + varint(len(data)) + data
+
+    return write_bytes

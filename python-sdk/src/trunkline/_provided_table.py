@@ -9,7 +9,7 @@ from time import monotonic
 from typing import Any, Generic, Protocol, TypeAlias
 from uuid import UUID
 
-from ._content import JSON, Attribute, Content, Meta, encode_body, encode_meta
+from ._content import JSON, Attribute, Content, Meta, encode_body, encode_key, encode_meta
 from ._errors import TrunklineError
 from ._handlers import Handler
 from ._messages import Body, Response
@@ -181,10 +181,12 @@ class ProvidedTable(Generic[Body]):
         if isinstance(row, Response) and row.removed:
             return name, ABSENT
         row = self._declared_part(row)
-        response = row if isinstance(row, Response) else Response(row)
-        flags, body = encode_body(response.body)
-        meta = encode_meta(Meta(response.tag, name, response.attrs, response.content_type))
-        return name, self._sender.encode(Content(flags | (JSON if response.json else 0), meta, body))
+        if not isinstance(row, Response):
+            flags, body = encode_body(row)
+            return name, self._sender.encode(Content(flags, encode_key(name), body))
+        flags, body = encode_body(row.body)
+        meta = encode_meta(Meta(row.tag, name, row.attrs, row.content_type))
+        return name, self._sender.encode(Content(flags | (JSON if row.json else 0), meta, body))
 
 
 def _items(rows: object, key: KeyOf) -> Iterable[Any]:

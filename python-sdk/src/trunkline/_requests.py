@@ -370,7 +370,9 @@ class RequestTable:
         # A second ACCEPTED moves a throttled request from a shared line to its own (M-125).
         is_move = reader.line is not None
         self._leave_line(reader)
-        line = reader.line = self._lines.setdefault(route.line, Line(route.line))
+        if (line := self._lines.get(route.line)) is None:
+            line = self._lines[route.line] = Line(route.line, [])
+        reader.line = line
         line.readers.append(reader)
         line.joining = reader if accepted.snapshot else None
         if not (is_move and accepted.snapshot):

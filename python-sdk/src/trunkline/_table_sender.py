@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Literal
 
 from . import _payloads as payloads
-from ._content import REMOVED, SNAPSHOT, SNAPSHOT_END, Content, Meta, encode_meta
+from ._content import REMOVED, SNAPSHOT, SNAPSHOT_END, Content, encode_key
 from ._session import Session, size_of
 from ._table_rows import ABSENT, Differences, PendingReplacements, Rows
 from ._threads import post
@@ -138,4 +138,4 @@ class TableSender:
     def _message_of(self, key: str) -> bytes:
         if key == MARKER:
             return self.encode(Content(SNAPSHOT | SNAPSHOT_END, b"", b""))
-        return self._table.rows.get(key) or self.encode(Content(REMOVED, encode_meta(Meta(key=key)), b""))
+        return self._table.rows.get(key) or self.encode(Content(REMOVED, encode_key(key), b""))
