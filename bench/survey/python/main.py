@@ -7,6 +7,7 @@ import asyncio
 import functools
 import itertools
 import json
+import logging
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -262,4 +263,5 @@ async def main():
             print(await getattr(steps, name)(*arguments), time.process_time() * 1e6, flush=True)
 
 
+logging.getLogger("trunkline").setLevel(logging.ERROR)
 asyncio.run(main())

@@ -414,8 +414,9 @@ class Client:
     ) -> Message:
         """Returns the final response of a service. Raises TIMEOUT after `timeout` seconds.
 
-        Concurrent calls with equal params share a run of the handler, unless their `execution` keys differ. The
-        handler receives the W3C `traceparent` and `tracestate` in `trace` if this call starts its run.
+        The answer comes from a run that began after the call, unless the service has `cache` or the call repeats that
+        run's `execution` key. The handler receives the W3C `traceparent` and `tracestate` in `trace` if this call
+        starts its run.
         """
         return self._loop.wait(
             lambda: self._client.request(code, params, timeout=timeout, execution=execution, trace=trace)
