@@ -64,8 +64,8 @@ const timeOf = (rows: Table<Row>) => Math.min(...[rows.get('a'), ...rows.values(
 class Seat {
   private readonly id: string;
   private readonly params: { team: string };
-  /** The key of a command, whose outcome is kept after its first run. */
-  private readonly execution = newId();
+  /** The key of a command whose outcome is kept. Each membership has its own, because a restart makes outcomes unknown. */
+  private execution = newId();
 
   constructor(
     private readonly app: App,
@@ -143,12 +143,18 @@ class Seat {
     );
   }
 
+  private askAll(): void {
+    for (const request of Object.entries(this.requests)) this.ask(request);
+  }
+
   use(): void {
     void this.follow('event', 0);
     void this.follow('slowly read event', 2 * TICK_MS);
     void this.followOverHttp();
-    const requests = Object.entries(this.requests);
-    setInterval(() => this.ask(requests[randomInt(requests.length)]!), 2 * TICK_MS);
+    setInterval(() => {
+      const requests = Object.entries(this.requests);
+      this.ask(requests[randomInt(requests.length)]!);
+    }, 2 * TICK_MS);
   }
 
   /** Announces a change of access until all dispatchers have confirmed it. */
@@ -177,6 +183,8 @@ class Seat {
       writer.commit();
       await this.invalidate(writer);
       const rows = await this.rejoin();
+      this.execution = newId();
+      this.askAll();
       await sleep(randomInt(6000));
       writer.members.delete(id);
       writer.commit();
@@ -184,7 +192,7 @@ class Seat {
         record({ type: 'removed', workload, id, isConfirmed });
         // The requests must have a later time in the ledger.
         await sleep(2);
-        for (const request of Object.entries(this.requests)) this.ask(request);
+        this.askAll();
       });
       await sleep(GRACE_MS + 2 * TICK_MS + randomInt(3000));
       void rows.close();
