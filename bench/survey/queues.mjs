@@ -6,16 +6,21 @@ import { openDispatcher, order, orders, range, repeat } from './setup.mjs';
 const POSTED_ORDERS = 2000;
 const queuesOf = (...codes) => codes.map((code) => ({ code, kind: 'queue' }));
 
-const deadLetters = {
-  name: 'dead-letters',
+const fail = () => {
+  throw new PermanentError('the customer does not exist');
+};
+
+/** @param other The queue and the handler of the baseline. */
+const deadLetters = (name, baseline, other) => ({
+  name,
   title: 'keeping N failed jobs by default',
-  baseline: 'publishing and acknowledging as many',
+  baseline,
   unit: 'job at the dispatcher',
   sizes: [3000, 30_000],
   async open(size, stack) {
     const { provider, client, serverCpu } = await openDispatcher(stack, {
       dataDirectory: 'data',
-      services: queuesOf(1, 2),
+      services: [...queuesOf(1, 3), { code: 2, kind: 'queue', deadLetter: other.deadLetter }],
     });
     const { queues } = client.plain;
     const jobs = orders(size).map((body) => ({ body }));
@@ -30,12 +35,9 @@ const deadLetters = {
         return size;
       });
     };
-    const fail = () => {
-      throw new PermanentError('the customer does not exist');
-    };
-    return { trunkline: await side(1, fail), baseline: await side(2, () => {}) };
+    return { trunkline: await side(1, fail), baseline: await side(2, other.handler) };
   },
-};
+});
 
 const recordedPush = {
   name: 'recorded-push',
@@ -56,4 +58,8 @@ const recordedPush = {
   },
 };
 
-export default [deadLetters, recordedPush];
+export default [
+  deadLetters('dead-letters', 'a named dead letter queue', { deadLetter: 3, handler: fail }),
+  deadLetters('failed-jobs', 'jobs that succeed', { handler() {} }),
+  recordedPush,
+];

@@ -101,7 +101,7 @@ export async function openDispatcher(stack, { contract, services = [], user, ...
   const access = user && { roles: { user }, jwt: { secret: JWT_SECRET, defaultRole: 'user' } };
   const http = `127.0.0.1:${port}`;
   const server = await trunkline.start({ http, services, contracts, access, tokens: [BACKEND_TOKEN], ...sections });
-  stack.defer(() => server.stop('SIGKILL'));
+  stack.defer(() => server.stop());
   const agent = stack.adopt(new Agent({ keepAlive: true }), (own) => own.destroy());
   const open = async (start, token) => stack.use(await start(server.url, { token, onWaiting() {} }));
   const send = (path, { token = BACKEND_TOKEN, type = 'application/json', headers: others, body } = {}) =>
