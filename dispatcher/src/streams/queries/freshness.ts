@@ -16,7 +16,7 @@ export const UNCERTAIN_DECISION_INTERVAL = 1000;
 /** Further invalidations take the time of the last one that is remembered. */
 const MAX_MARKS = 64;
 /** An invalidation reaches the owner directly and through each other node. If its ID is forgotten, it only runs twice. */
-const MAX_IDS = 16;
+export const MAX_IDS = 16;
 /** The ID of an invalidation that is like no other. */
 export const NO_ID = 0;
 

@@ -18,11 +18,13 @@ import { retainsState } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
 import { streamOf } from '../status/upstream-events.js';
 import type { Stream } from '../stream.js';
-import { Freshness, NO_ID, OVERDUE_AFTER, UNCERTAIN_DECISION_INTERVAL } from './freshness.js';
+import { Freshness, MAX_IDS, NO_ID, OVERDUE_AFTER, UNCERTAIN_DECISION_INTERVAL } from './freshness.js';
 import { announceQueryToAll } from './readers.js';
 
 /** A stream that was requested before all remembered invalidations counts as outdated. */
 const MAX_RECENT = 1024;
+/** The nodes of a cluster apply a confirmed invalidation within this time of each other, in ms. */
+const MAX_SKEW = 10_000;
 
 interface Invalidation {
   readonly code: number;
@@ -30,8 +32,11 @@ interface Invalidation {
   readonly id: number;
 }
 
-/** An invalidation, with a number that orders it among the upstream subscriptions. */
-type Recent = Invalidation & { readonly generation: number };
+interface Recent extends Invalidation {
+  /** Orders the invalidation among the upstream subscriptions. */
+  readonly generation: number;
+  readonly at: number;
+}
 
 const valuesOfStream = ({ params, state }: Stream): ParamValues => valuesOfKeys(params, state.parsedParams);
 
@@ -39,9 +44,11 @@ const valuesOfStream = ({ params, state }: Stream): ParamValues => valuesOfKeys(
 export class Invalidations implements TimerOwner {
   /** A code gets its index with its first query or invalidation, and loses it with its last stream. */
   private readonly indexes = new Map<number, ParamsIndex<Stream>>();
-  private recent: Recent[] = [];
+  private readonly recent: Recent[] = [];
   /** The latest invalidation that `recent` no longer has. */
   private forgotten: Recent | undefined = undefined;
+  /** The IDs in `recent`, each with whether it has reached all of its streams. */
+  private readonly applied = new Map<number, boolean>();
   private readonly queries = new Set<Stream>();
   /** Runs while a cluster node has queries. */
   private readonly timer = new Timer(this);
@@ -78,7 +85,7 @@ export class Invalidations implements TimerOwner {
   async apply(invalidation: Invalidation): Promise<number> {
     const { code, pattern, id } = invalidation;
     const { core, registry } = this;
-    this.remember({ ...invalidation, generation: core.nextGeneration() });
+    this.remember({ ...invalidation, generation: core.nextGeneration(), at: core.now() });
     const streams = pattern.size === 0 ? [...registry.streamsOf(code)] : this.indexOf(code).select(pattern);
     let queries = 0;
     core.bulkTasks.each(streams.values(), (stream) => {
@@ -87,13 +94,20 @@ export class Invalidations implements TimerOwner {
       if (stream.freshness !== undefined && !stream.isNumberedElsewhere) queries++;
     });
     await core.bulkTasks.settled();
+    if (this.applied.has(id)) this.applied.set(id, true);
     return queries;
   }
 
+  /** Whether every stream here has been outdated by this invalidation, or was opened after it. */
+  hasApplied(id: number): boolean {
+    return this.applied.get(id) === true;
+  }
+
   private remember(invalidation: Recent): void {
+    if (invalidation.id !== NO_ID) this.applied.getOrInsert(invalidation.id, false);
     if (this.recent.push(invalidation) < 2 * MAX_RECENT) return;
     this.forgotten = this.recent[MAX_RECENT - 1];
-    this.recent = this.recent.slice(MAX_RECENT);
+    for (const { id } of this.recent.splice(0, MAX_RECENT)) this.applied.delete(id);
   }
 
   /** Handles PARSED from a provider or an upstream dispatcher. */
@@ -127,15 +141,22 @@ export class Invalidations implements TimerOwner {
       this.core.context.timers.start(this.timer, UNCERTAIN_DECISION_INTERVAL);
   }
 
-  /** Applies the invalidations that have arrived since a request was sent, and before its provider's report. */
-  private catchUp(stream: Stream, { generation }: Upstream): void {
+  /**
+   * Applies the invalidations that have arrived since a request was sent, and before its provider's report. The owner of a
+   * query may also have answered before an earlier one reached it, so the node asks it to confirm those.
+   */
+  private catchUp(stream: Stream, { generation, startedAt, provider }: Upstream): void {
     const { recent, forgotten } = this;
-    const isLater = (each: Recent | undefined) => each !== undefined && isNewerGeneration(each.generation, generation);
-    if (isLater(forgotten)) outdateStream(stream, NO_ID);
-    if (isLater(forgotten) || !isLater(recent.at(-1))) return;
+    const since = provider.isNode && stream.freshness !== undefined ? startedAt - MAX_SKEW : Number.POSITIVE_INFINITY;
+    const isMissed = (each: Recent | undefined) =>
+      each !== undefined && (each.at > since || isNewerGeneration(each.generation, generation));
+    if (!isMissed(recent.at(-1))) return;
     const values = valuesOfStream(stream);
-    for (const { code, pattern, id } of recent.slice(recent.findLastIndex((each) => !isLater(each)) + 1))
-      if (code === stream.code && selects(pattern, values)) outdateStream(stream, id);
+    const missed = recent
+      .slice(recent.findLastIndex((each) => !isMissed(each)) + 1)
+      .filter(({ code, pattern }) => code === stream.code && selects(pattern, values));
+    if (isMissed(forgotten) || missed.length > MAX_IDS) outdateStream(stream, NO_ID);
+    else for (const { id } of missed) outdateStream(stream, id);
   }
 
   /** Called when a provider has accepted a request. Unless it has declared a query, the stream no longer is one. */

@@ -4,6 +4,7 @@ import { NODE } from '../../access/access.js';
 import type { Peer } from '../../peers/peer.js';
 import { StreamMember } from '../delivery/member.js';
 import type { Stream } from '../stream.js';
+import { NO_ID } from './freshness.js';
 import { QUERY_OVERDUE } from './waiters.js';
 
 /** Tells a subscriber that its request is for a query. Another cluster node also needs the parsed params. */
@@ -61,8 +62,12 @@ export function flush(peer: Peer, type: number, batch: Uint8Array, at: number): 
     current.sendControl(reply);
   };
   const member = peer.requests.get(request);
-  const freshness = member instanceof StreamMember ? member.lane.stream.freshness : undefined;
-  if (type === Type.OUTDATED) freshness?.outdate(session.decode(payload.invalidation, batch, at)?.id ?? 0);
+  const stream = member instanceof StreamMember ? member.lane.stream : undefined;
+  const freshness = stream?.freshness;
+  if (type === Type.OUTDATED) {
+    const id = session.decode(payload.invalidation, batch, at)?.id ?? NO_ID;
+    if (!stream?.service.owner.invalidations.hasApplied(id)) freshness?.outdate(id);
+  }
   const isWanted = () => session.state === 'open' && peer.requests.get(request) !== undefined;
   if (type === Type.OUTDATED ? freshness?.isOutdated : freshness?.mustWait())
     freshness!.wait(`flush ${peer.id} ${request}`, { isWanted, done, isBackground: type === Type.OUTDATED });
