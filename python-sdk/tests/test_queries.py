@@ -291,6 +291,18 @@ async def test_announced_runs_go_first_and_awaited_ones_are_exempt_from_the_limi
 
 
 @in_loop
+async def test_authorizers_have_32_places_each_for_announced_runs_and_safety_reruns():
+    limit = RunLimit(is_for_authorizers=True)
+    schedules = [Schedule(limit, math.inf, service=1) for _ in range(80)]
+    for number, each in enumerate(schedules):
+        await each.begin_run()
+        each.end_run()
+        each._set_due("safety" if number < 40 else "announced")
+    await asyncio.sleep(0)
+    assert sorted(limit._running.values()) == [False] * 32 + [True] * 32
+
+
+@in_loop
 async def test_a_query_authorizes_a_service_while_slow_queries_fill_the_limit(start_dispatcher):
     team = {"type": "object", "properties": {"team": {"type": "integer"}}, "required": ["team"]}
     services = [

@@ -72,7 +72,7 @@ class Provider:
         self._threads = 0
         self._command_order = StartOrder()
         self._query_runs = RunLimit()
-        self._authorizer_runs = RunLimit()
+        self._authorizer_runs = RunLimit(is_for_authorizers=True)
         self.stopping: Stopping | None = None
 
     # ---- Registration ----

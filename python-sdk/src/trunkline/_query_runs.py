@@ -10,6 +10,8 @@ from typing import Literal, TypeAlias
 MAX_RUNS = 4
 # Slow safety reruns must not take every place from announced runs.
 MAX_SAFETY_RUNS = 2
+# A late run of an authorizer pauses the subscriptions of a member, and a late safety rerun prolongs access.
+MAX_DECISIONS = 32
 # Safety reruns are spread over this last part of their interval, so that streams which began together drift apart.
 SPREAD = 1 / 4
 
@@ -27,7 +29,8 @@ class RunLimit:
     stop the others.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_for_authorizers: bool = False) -> None:
+        self._is_for_authorizers = is_for_authorizers
         # The waiting queries by service. The service whose turn is next comes first.
         self._announced: dict[int, OrderedDict[Schedule, None]] = {}
         self._safety: dict[int, OrderedDict[Schedule, None]] = {}
@@ -59,9 +62,15 @@ class RunLimit:
         while self._start_next(is_safety=False) or self._start_next(is_safety=True):
             pass
 
+    def _is_full(self, *, is_safety: bool) -> bool:
+        runs, safety_runs = len(self._running), sum(self._running.values())
+        if self._is_for_authorizers:
+            return (safety_runs if is_safety else runs - safety_runs) >= MAX_DECISIONS
+        return runs >= MAX_RUNS or (is_safety and safety_runs >= MAX_SAFETY_RUNS)
+
     def _start_next(self, *, is_safety: bool) -> bool:
-        is_full = len(self._running) >= MAX_RUNS
-        if is_safety and (is_full or sum(self._running.values()) >= MAX_SAFETY_RUNS):
+        is_full = self._is_full(is_safety=is_safety)
+        if is_safety and is_full:
             return False
         queues = self._safety if is_safety else self._announced
         busy = {each.service for each in self._running} if is_full else set()

@@ -19,7 +19,7 @@ export class Deadlines implements TimerOwner {
   /** The codes of the authorizers that have streams. The timer runs only while there are any. */
   private readonly authorizers = new Set<number>();
   private readonly timer = new Timer(this);
-  /** Time of the last tick, or Infinity while a suspension is being handled. */
+  /** Time of the last `enforce`, which a busy process calls more often than its timers run, or Infinity while a suspension is being handled. */
   private runningAt = 0;
   /** The gates whose subscriptions continue although their decision is outdated, with the end of that period. */
   private readonly graces = new Map<Gate, number>();
@@ -56,6 +56,7 @@ export class Deadlines implements TimerOwner {
     if (this.authorizers.size === 0) return;
     const now = this.core.now();
     if (now - this.runningAt > GRACE) this.distrustAll();
+    else if (now > this.runningAt) this.runningAt = now;
     if (now < this.firstEnd) return;
     this.firstEnd = Number.POSITIVE_INFINITY;
     for (const [gate, end] of this.graces)

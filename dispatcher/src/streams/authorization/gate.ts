@@ -194,18 +194,14 @@ export class Gate implements TimerOwner {
     this.draining.clear();
   }
 
-  /** A mere interruption spares the runs of calls and commands, because every deployment of a backend causes one. */
+  /** A mere interruption spares the runs of calls, because every deployment of a backend causes one. */
   private pauseAll(extent: 'withRuns' | 'withoutRuns'): void {
     for (const member of this.members) {
       const { stream } = member.lane;
-      const { command, service } = stream;
-      if (extent === 'withoutRuns' && (command !== undefined || declaresRuns(service.definition))) continue;
-      const { message } = this.obstacle;
-      if (command === undefined) {
-        stream.ensureLinger().hold(LINGER);
-        pause(member, message);
-      } else if (command.isWaiting)
-        stream.end({ code: 'NOT_PROVIDED', message: `the command has not run, because ${message}`, retryable: true });
+      if (stream.command !== undefined || (extent === 'withoutRuns' && declaresRuns(stream.service.definition)))
+        continue;
+      stream.ensureLinger().hold(LINGER);
+      pause(member, this.obstacle.message);
     }
   }
 

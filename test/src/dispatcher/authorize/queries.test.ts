@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { command } from '@trunkline/subscriber/core';
+import { valuesOf } from '../../../../dispatcher/dist/core/params-pattern.js';
 import { record } from '../../support/memory-system.js';
 import { COUNT, MEMBER, NEWS, places, RED, REPLY, REPORT, services } from './desk.js';
 
@@ -115,9 +116,9 @@ for (const [where, start] of places) {
     void other.invalidate(MEMBER, { team: 'blue' });
     await desk.advance(2100);
     resolve('secret');
-    assert.deepEqual([await desk.outcome(call), await desk.outcome(waiting)], ['waiting', 'NOT_PROVIDED']);
+    assert.deepEqual([await desk.outcome(call), await desk.outcome(waiting)], ['waiting', 'waiting']);
     await finish();
-    assert.equal(await desk.outcome(call), 'FORBIDDEN');
+    assert.deepEqual([await desk.outcome(call), await desk.outcome(waiting)], ['FORBIDDEN', 'FORBIDDEN']);
   });
 
   for (const isMember of [false, true])
@@ -244,6 +245,80 @@ for (const [where, start] of places) {
         await desk.write('late');
         assert.deepEqual(lines, ['live', isFrozen ? 'disconnected' : 'end FORBIDDEN']);
       });
+
+  if (where === 'in a cluster') {
+    /** Only the owner has Ada's decision, and the invalidation of its change reaches the two nodes separately. */
+    const changingAda = async (wasMember: boolean) => {
+      const { desk, runs, finish } = await serving();
+      if (!wasMember) desk.members.delete('ada red');
+      else assert.equal(await desk.outcome(desk.clientAtOwner('ada').request(REPORT, RED)), 'report 1');
+      if (wasMember) desk.members.delete('ada red');
+      else desk.members.add('ada red');
+      const pattern = valuesOf({ user: 'token:ada' });
+      const invalidateAt = (node: 'owner' | 'dispatcher') => {
+        void desk.server[node].registry.invalidations.apply({ code: MEMBER, pattern, id: 7 });
+        return desk.advance(10);
+      };
+      return { desk, runs, finish, invalidateAt };
+    };
+
+    test('a node does not keep a yes that the owner has sent before an invalidation reached it', async () => {
+      const { desk, runs, finish, invalidateAt } = await changingAda(true);
+      runs.isHeld = true;
+      await invalidateAt('dispatcher');
+      const ada = desk.client('ada');
+      await desk.outcome(ada.request(REPORT, RED));
+      await invalidateAt('owner');
+      const answer = ada.request(REPORT, RED);
+      assert.equal(await desk.outcome(answer), 'waiting');
+      await finish();
+      assert.equal(await desk.outcome(answer), 'FORBIDDEN');
+    });
+
+    test('a decision that is opened after an invalidation has reached every node runs once', async () => {
+      const { desk, runs, invalidateAt } = await changingAda(false);
+      await invalidateAt('dispatcher');
+      await invalidateAt('owner');
+      const before = runs.count;
+      assert.equal(await desk.outcome(desk.client('ada').request(REPORT, RED)), 'report 1');
+      assert.equal(runs.count, before + 1);
+    });
+  }
+
+  test(`a dispatcher that is too busy for its timers repeats no decision, ${where}`, async () => {
+    const { desk, lines, runs } = await serving();
+    for (let second = 0; second < 5; second++) {
+      desk.suspend(1000);
+      desk.server.dispatcher.registry.gates.deadlines.enforce();
+      desk.server.owner.registry.gates.deadlines.enforce();
+    }
+    await desk.write('one');
+    assert.deepEqual([lines, runs.count], [['live', 'one'], 1]);
+  });
+
+  test(`a waiting command outlasts a suspension of the dispatcher, ${where}`, async () => {
+    const { desk, bob } = await serving();
+    const answer = command(bob, REPLY, RED);
+    assert.equal(await desk.outcome(answer), 'waiting');
+    desk.suspend(3000);
+    await desk.advance();
+    desk.provider(true).provideCall(REPLY, () => 'done');
+    assert.equal(await desk.outcome(answer), 'done');
+  });
+
+  test(`an invalidation of 300 members with an authorizer of 50 ms pauses nobody, ${where}`, async () => {
+    const desk = await start();
+    const backend = desk.serveData();
+    desk.provider().provideQuery(MEMBER, () => desk.sleep(50).then(() => true));
+    const bob = desk.client('bob');
+    const pages = Array.from({ length: 300 }, (_, team) =>
+      record(bob.subscribe(NEWS, { params: { team: `${team}` } })),
+    );
+    await desk.advance(1000);
+    void backend.invalidate(MEMBER);
+    await desk.advance(5000);
+    assert.deepEqual(new Set(pages.map(String)), new Set(['live']));
+  });
 
   test(`an invalidation restarts a hand-written authorizer, ${where}`, async () => {
     const desk = await start();
