@@ -77,7 +77,7 @@ export function dispatcherFile(
     ...(entries.some(isProtected) && {
       acknowledge: entries
         .filter((each) => !isProtected(each))
-        .map(({ code, name = `${code}` }) => ({ finding: 'any-user', service: name })),
+        .map(({ code }) => ({ finding: 'any-user', service: `${code}` })),
     }),
     ...(atEdge === undefined && {
       sources: { ...sourcesAt(ip('upstream')), daily: dailySourceAt(ip('upstream')) },
