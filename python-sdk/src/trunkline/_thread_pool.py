@@ -17,6 +17,8 @@ IDLE_TIMEOUT = 10
 class PooledThread:
     def __init__(self, loop: asyncio.AbstractEventLoop, idle: list["PooledThread"]) -> None:
         self.jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        # An exception can leave thread-local state unfinished, such as a transaction that the next call would commit.
+        self.is_reusable = True
         self._loop = loop
         self._idle = idle
         self._thread = threading.Thread(target=self._run, name="trunkline-handler", daemon=True)
@@ -24,7 +26,7 @@ class PooledThread:
 
     def release(self) -> None:
         """Called in the event loop when the thread has finished its jobs."""
-        if len(self._idle) < MAX_IDLE_THREADS:
+        if self.is_reusable and len(self._idle) < MAX_IDLE_THREADS:
             self._thread.name = "trunkline (idle)"
             self._idle.append(self)
         else:
