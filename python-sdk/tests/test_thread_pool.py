@@ -94,14 +94,6 @@ async def test_an_ended_table_does_not_cancel_the_next_handler_of_its_thread(add
         assert (await client.request(PLAIN + n)).json() == [True]
 
 
-async def call_once(function):
-    worker = Worker()
-    try:
-        return await worker.call(function)
-    finally:
-        worker.close()
-
-
 @in_loop
 async def test_the_thread_local_state_of_a_failed_call_does_not_reach_the_next():
     local = threading.local()
@@ -111,8 +103,8 @@ async def test_the_thread_local_state_of_a_failed_call_does_not_reach_the_next()
         raise trunkline.TrunklineError("REFUSED", "no")
 
     with contextlib.suppress(trunkline.TrunklineError):
-        await call_once(refuse)
-    assert await call_once(lambda: vars(local)) == {}
+        await run_in_worker(refuse)
+    assert await run_in_worker(lambda: vars(local)) == {}
 
 
 @in_loop
@@ -126,4 +118,4 @@ async def test_each_call_can_create_and_close_an_event_loop():
         with contextlib.closing(loop):
             return loop.run_until_complete(asyncio.sleep(0, "done"))
 
-    assert [await call_once(run), await call_once(run)] == ["done", "done"]
+    assert [await run_in_worker(run), await run_in_worker(run)] == ["done", "done"]
