@@ -37,6 +37,8 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
   const plan = () => act<ReloadAnswer>({ do: 'reload', dryRun: true, node });
   // A plan is relative to the active configuration, which another operator or a restart can change.
   useLayoutEffect(() => setPreview(undefined), [answer]);
+  // The first answer would discard a preview that has overtaken it.
+  const isLoading = answer === undefined && error === '';
   const dryRun = async () => {
     setApplied(undefined);
     try {
@@ -58,7 +60,7 @@ export function ConfigurationPage({ node }: { readonly node: string | undefined 
               {name}
             </a>
           ))}
-        <button type="button" onClick={() => void dryRun()}>
+        <button type="button" disabled={isLoading} onClick={() => void dryRun()}>
           Preview reload
         </button>
         {preview !== undefined && (

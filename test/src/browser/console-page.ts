@@ -77,7 +77,7 @@ export class ConsolePage {
   /** Clicks the first button or link with this label. If a dialog is open, only the dialog is searched. */
   async press(name: string): Promise<void> {
     const find = `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button, a')]
-      .find((each) => each.textContent.trim() === ${JSON.stringify(name)})`;
+      .find((each) => !each.disabled && each.textContent.trim() === ${JSON.stringify(name)})`;
     // Find and click in one step, because the page may re-render between two steps.
     const pressed = `((found) => (found?.click(), found !== undefined))(${find})`;
     await until(async () => (await this.page.run(pressed)) === true, `${name} can be clicked`);
