@@ -285,12 +285,13 @@ for (const [where, start] of places) {
     });
   }
 
-  test(`a dispatcher that is too busy for its timers repeats no decision, ${where}`, async () => {
+  test(`a dispatcher whose timers are late because of new connections repeats no decision, ${where}`, async () => {
     const { desk, lines, runs } = await serving();
     for (let second = 0; second < 5; second++) {
       desk.suspend(1000);
-      desk.server.dispatcher.registry.gates.deadlines.enforce();
-      desk.server.owner.registry.gates.deadlines.enforce();
+      desk.client('ada');
+      desk.clientAtOwner('ada');
+      await desk.server.runtime.settle();
     }
     await desk.write('one');
     assert.deepEqual([lines, runs.count], [['live', 'one'], 1]);
