@@ -13,6 +13,7 @@ import {
   Waiters,
   type WaitingEvent,
 } from '@trunkline/proto/internal';
+import { type CallablePromise, callablePromise } from '../callable-promise.js';
 import { Events } from '../events.js';
 import { type LoopSource, MessageIterator } from '../iterator.js';
 import type { ConsumeFields } from '../options.js';
@@ -105,6 +106,7 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   private readonly settlements: Settlements;
   /** Pending `accepted` calls. */
   private readonly acceptance = new Waiters();
+  private whenAccepted: Promise<void> | undefined = undefined;
   /**
    * ID of the queue's sequence numbering. It changes if the queue loses its messages and starts numbering again.
    * @internal
@@ -166,10 +168,20 @@ export class Consumer extends Events<ConsumerEvents> implements AsyncIterable<Qu
   }
 
   /**
-   * Resolves when the dispatcher has accepted the consumer, or immediately if it already has.
+   * Resolves when the dispatcher has accepted the consumer, or immediately if it already has. Both `await
+   * consumer.accepted(signal)` and `await consumer.accepted` work.
    * @throws TrunklineError ABORTED, or the error with which the consumer was refused or ended.
    */
-  accepted(signal?: AbortSignal): Promise<void> {
+  get accepted(): CallablePromise {
+    if (this.whenAccepted === undefined) {
+      this.whenAccepted = this.untilAccepted();
+      // A caller may never await this promise. The `end` event still reports a refusal.
+      this.whenAccepted.catch(() => {});
+    }
+    return callablePromise(this.whenAccepted, (signal) => this.untilAccepted(signal));
+  }
+
+  private untilAccepted(signal?: AbortSignal): Promise<void> {
     if (this.wasAccepted) return Promise.resolve();
     if (this.endedBy !== undefined) return Promise.reject(this.endedBy);
     return this.acceptance.wait(signal);

@@ -89,6 +89,11 @@ export class QueueMessage extends DataMessage {
     return this[CONSUMER].signalOf(unproxied(this));
   }
 
+  /** Replaces the signal for the code that gets this message, as with one that adds a deadline. */
+  set signal(value: AbortSignal) {
+    Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true });
+  }
+
   /**
    * Acknowledges the message. Resolves when the acknowledgement is stored, after which the message is never
    * redelivered. Awaiting `ack`, `nack` or `extend` is optional, but otherwise a failure goes unnoticed.

@@ -60,3 +60,14 @@ test('accepted() of subscriptions and consumers rejects in the same way on an ab
   await stored(system);
   await Promise.all(rejected);
 });
+
+test('awaiting `accepted` of a consumer without calling it waits for the acceptance or the refusal', async () => {
+  const system = await startQueueSystem();
+  const client = system.client();
+  const consumer = client.consume(QUEUE, { group: 'g' });
+  const state = Promise.resolve(consumer.accepted).then(() => consumer.state);
+  const refusal = Promise.resolve(client.consume(99, { group: 'g' }).accepted).catch(({ code }) => code);
+  await stored(system);
+  assert.deepEqual([await state, await refusal], ['active', 'UNKNOWN_SERVICE']);
+  assert.ok(consumer.accepted instanceof Promise);
+});

@@ -55,3 +55,13 @@ for (const [name, wrap, options] of wrappers) {
     assert.equal((await connecting).state, 'connected');
   });
 }
+
+test("a program can replace a message's signal, as with one that adds a deadline", async () => {
+  const system = await startQueueSystem();
+  const { got } = await member(system);
+  await items(system, system.provider(), 1);
+  await stored(system);
+  const signal = AbortSignal.any([got[0]!.signal, new AbortController().signal]);
+  Object.assign(got[0]!, { signal });
+  assert.equal(got[0]!.signal, signal);
+});
