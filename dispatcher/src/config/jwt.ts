@@ -35,7 +35,8 @@ export function checkJwt(document: JsonDocument, jwt: Dictionary, files: Referen
     return;
   }
   if (jwt.audience === undefined) {
-    const remedy = 'add "audience": "trunkline", or "audience": false if the tokens have no "aud" claim';
+    // The line may be pasted unread, and any value that the tokens lack would reject them all.
+    const remedy = `add "audience": false to accept only tokens without an "aud" claim, or set "audience" to your tokens' "aud"`;
     document.report(['access', 'jwt'], `these keys may also sign the tokens of other applications; ${remedy}`);
   }
   if (keysFile === undefined) {

@@ -26,7 +26,7 @@ const APPLICATION: readonly Fix[] = [
   ['!has(body.internal)', /declare the field/, '"properties": {', '$& "internal": {},', 'contract.json'],
   ['!has(attrs.internal)', /read (\S+) instead/, 'attrs.internal', '<1>'],
   ['"sha256"', /also in "tokens".*delete it there/, '"a-token-with-full-access", ', ''],
-  ['"jwt"', /add ("audience": "trunkline")/, '"jwt": {', '$& <1>,'],
+  ['"jwt"', /^[^;]+; add ("audience": false)/, '"jwt": {', '$& <1>,'],
   ['"jwt"', /as in ("roles": \[.+?\])/, '"jwt": {', '$& <1>,'],
   ['"jwksUrl"', /use (https)/, 'http://id.', '<1>://id.'],
   ['"jwksUrl"', /add ("issuer": ".+?")/, '"jwt": {', '$& <1>,'],
