@@ -18,11 +18,12 @@ const MOVE_MS = 12_000;
 
 /**
  * How a part of a session fares at a node that is cut off.
- * - `impaired`: it gets nothing here, or runs without the rest of the cluster.
+ * - `waiting`: it gets nothing here.
+ * - `isolated`: it runs here, but without the rest of the cluster.
  * - `served`: it works here as at any other node.
  * - `bound`: it uses a queue that is stored only on this side of the partition, or holds jobs that it can still finish.
  */
-type Use = 'impaired' | 'served' | 'bound';
+type Use = 'waiting' | 'isolated' | 'served' | 'bound';
 
 /**
  * Sends clients away from a node whose lease has expired (PROTOCOL.md §23.3). The node cannot tell a partition from an
@@ -56,24 +57,30 @@ export class StrandedClients implements TimerOwner {
 
   private review(peer: Peer): void {
     const { session } = peer;
-    if (peer.login === undefined || isNode(peer) || !session.peerHas('move') || session.state !== 'open') return;
+    if (peer.login === undefined || isNode(peer) || session.link.http !== undefined || session.state !== 'open') return;
     const now = this.host.core.now();
     const { first = now, next = now } = this.asked.get(peer) ?? {};
     if (now < next) return;
     const uses = new Set(this.usesOf(peer));
-    if (uses.has('bound') || !uses.has('impaired')) return;
-    const interval = Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - first) / 4));
-    this.asked.set(peer, { first, next: now + interval });
-    peer.mayMoveUntil = now + MOVE_MS;
-    session.send({ type: Type.AGAIN, code: NO_SERVICE, sequence: LeaveCause.CUT_OFF });
+    if (uses.has('bound') || !(uses.has('waiting') || uses.has('isolated'))) return;
+    if (session.peerHas('move')) {
+      const interval = Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, (now - first) / 4));
+      this.asked.set(peer, { first, next: now + interval });
+      peer.mayMoveUntil = now + MOVE_MS;
+      session.send({ type: Type.AGAIN, code: NO_SERVICE, sequence: LeaveCause.CUT_OFF });
+    } else if (uses.size === 1 && uses.has('waiting') && now - peer.since > this.lease / 2) {
+      // Any other client moves only when its session ends, so it must have nothing to lose.
+      peer.isInterrupted = true;
+      session.close('SESSION_LOST', 'this node is cut off from its cluster', true);
+    }
   }
 
   private *usesOf(peer: Peer): Generator<Use> {
     const { anyHome, main } = this.host.homes();
-    if (peer.provider !== undefined) yield 'impaired';
+    if (peer.provider !== undefined) yield 'isolated';
     for (const { node, isUnavailable } of this.queues.homesOf(peer))
-      yield isUnavailable || node === anyHome ? 'impaired' : 'bound';
-    const local = anyHome !== undefined && main === undefined ? 'impaired' : 'bound';
+      yield isUnavailable ? 'waiting' : node === anyHome ? 'isolated' : 'bound';
+    const local = anyHome !== undefined && main === undefined ? 'isolated' : 'bound';
     if (this.host.queuesHost.queueMessages.hasPublishedLocally(peer)) yield local;
     for (const reader of peer.consumers.values()) {
       if (reader instanceof Consumer) yield local;
@@ -92,5 +99,6 @@ export class StrandedClients implements TimerOwner {
 
 function useOf({ isSourceStale, served, status }: Stream): Use {
   // The source may fail only here, or at every node.
-  return served && !isSourceStale && status !== 'stale' ? 'served' : 'impaired';
+  if (isSourceStale) return 'isolated';
+  return served && status !== 'stale' ? 'served' : 'waiting';
 }

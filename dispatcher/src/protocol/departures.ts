@@ -31,7 +31,8 @@ export interface DepartureHost {
   /** Whether some of these jobs belong to this dispatcher's own queues. */
   storesJobs(): boolean;
   isSourceRunner(peer: Peer): boolean;
-  readonly isNode: boolean;
+  /** Undefined in a standalone dispatcher. */
+  readonly cluster: { readonly isMember: boolean } | undefined;
 }
 
 /**
@@ -45,11 +46,13 @@ export class Departures implements TimerOwner {
   private readonly data = new DataInFlight();
   /** The instance IDs of the processes whose work may need a new connection. */
   private readonly workers = new Set<string>();
+  private readonly began: number;
   private isClosed = false;
 
   constructor(private readonly host: DepartureHost) {
+    this.began = host.core.now();
     for (const peer of host.peers.values()) {
-      const works = host.isNode ? peer.provider?.isAsked : peer.hasUnacknowledged;
+      const works = host.cluster === undefined ? peer.hasUnacknowledged : peer.provider?.isAsked;
       if (works) this.workers.add(paramsKey(peer.session.peer.instance));
     }
     host.core.context.timers.start(this.timer, TICK_MS);
@@ -62,7 +65,7 @@ export class Departures implements TimerOwner {
   refuseHello({ instance }: payload.Hello, principal: Principal): TrunklineError | undefined {
     const { host } = this;
     if (principal === NODE || this.workers.has(paramsKey(instance))) return undefined;
-    if (host.isNode && (host.storesJobs() || !host.hasJobs())) return undefined;
+    if (host.cluster !== undefined && (host.storesJobs() || !host.hasJobs())) return undefined;
     return new TrunklineError('SHUTTING_DOWN', undefined, { retryable: true });
   }
 
@@ -106,11 +109,23 @@ export class Departures implements TimerOwner {
     if (!isConnectedClient(peer)) return;
     // An HTTP request other than a stream ends by itself.
     if (session.link.http !== undefined && peer.requests.size === 0) return;
-    const shouldLeave = this.withOtherDispatcher.has(peer) || (!isServing && !hasLocalProvider(peer));
+    const shouldLeave =
+      this.withOtherDispatcher.has(peer) || (isServing ? this.isStranded(peer) : !hasLocalProvider(peer));
     if (!shouldLeave || this.hasWork(peer)) return;
     peer.isInterrupted = true;
     if (peer.provider?.isAsked) session.leave('SHUTTING_DOWN', false);
     else session.close('SHUTTING_DOWN', '', true);
+  }
+
+  /**
+   * Whether a client without the feature `leave`, which moves only when its session ends, waits for jobs or requests
+   * that go to other nodes. If it comes back, it stays.
+   */
+  private isStranded({ session, since, requests, consumers, provider }: Peer): boolean {
+    const { cluster, core } = this.host;
+    if (cluster === undefined || core.stopping || session.peerHas('leave')) return false;
+    if (since > this.began || requests.size > 0) return false;
+    return provider === undefined ? consumers.queues > 0 : !cluster.isMember && !provider.isAsked;
   }
 
   private hasWork(peer: Peer): boolean {

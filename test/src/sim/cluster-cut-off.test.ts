@@ -26,61 +26,44 @@ function withoutMove({ mock }: TestContext): void {
   });
 }
 
-for (const alone of ['keep', 'stop'] as const) {
-  test(`publishers, workers and subscribers leave a node that is cut off, with alone: ${alone}`, async () => {
-    const system = await started(alone);
-    system.provide(['a'], 1, (subscription) => void subscription.respond('x'));
-    const { publisher } = system.publisher('b', 'c', 'a');
-    const jobs: string[] = [];
-    system.client('b', 'c', 'a').client.consume(2, { group: 'g' }, (job) => void jobs.push(job.text()));
-    const subscription = system.client('b', 'c', 'a').client.subscribe(1, {}, () => {});
+for (const kind of ['SDK', 'minimal']) {
+  for (const alone of ['keep', 'stop'] as const) {
+    test(`${kind} publishers, workers and subscribers leave a node that is cut off, with alone: ${alone}`, async (t) => {
+      if (kind === 'minimal') withoutMove(t);
+      const system = await started(alone);
+      system.provide(['a'], 1, (subscription) => void subscription.respond('x'));
+      const { publisher } = system.publisher('b', 'c', 'a');
+      const jobs: string[] = [];
+      system.client('b', 'c', 'a').client.consume(2, { group: 'g' }, (job) => void jobs.push(job.text()));
+      const subscription = system.client('b', 'c', 'a').client.subscribe(1, {}, () => {});
+      await system.wait(1000);
+      system.cutOff('b');
+      void publisher.publish(2, 'first');
+      await system.wait(9000);
+      assert.deepEqual([jobs, subscription.state], [['first'], 'live']);
+      assert.deepEqual(
+        [...system.nodes.values()].map(({ dispatcher }) => dispatcher.isInContact),
+        [true, false, true],
+      );
+      void system.publisher('b', 'c').publisher.publish(2, 'newcomer');
+      await system.wait(5000);
+      assert.deepEqual(jobs, ['first', 'newcomer']);
+    });
+  }
+
+  test(`live streams of ${kind} clients that wait for a queue run on while NATS is down for all nodes`, async (t) => {
+    if (kind === 'minimal') withoutMove(t);
+    const system = await started('keep');
+    let runs = 0;
+    system.publisher('b', 'c').publisher.provide(1, (subscription) => void subscription.respond(`run ${++runs}`));
     await system.wait(1000);
-    system.cutOff('b');
-    void publisher.publish(2, 'first');
-    await system.wait(9000);
-    assert.deepEqual([jobs, subscription.state], [['first'], 'live']);
-    assert.deepEqual(
-      [...system.nodes.values()].map(({ dispatcher }) => dispatcher.isInContact),
-      [true, false, true],
-    );
-    void system.publisher('b', 'c').publisher.publish(2, 'newcomer');
-    await system.wait(5000);
-    assert.deepEqual(jobs, ['first', 'newcomer']);
-  });
-}
-
-test('live streams of clients that wait for a queue run on while NATS is down for all nodes', async () => {
-  const system = await started('keep');
-  let runs = 0;
-  system.publisher('b', 'c').publisher.provide(1, (subscription) => void subscription.respond(`run ${++runs}`));
-  await system.wait(1000);
-  const { client } = system.client('b', 'c');
-  client.consume(2, { group: 'g' }, () => {});
-  const events = record(client.subscribe(1));
-  await system.wait(1000);
-  for (const node of NODES) system.cutOff(node);
-  await system.wait(30_000);
-  assert.deepEqual(events, ['accepted', 'live', 'run 1']);
-});
-
-for (const alone of ['keep', 'stop'] as const) {
-  test(`a client that cannot move is told that its stream is stale until the node returns, with alone: ${alone}`, async (t) => {
-    withoutMove(t);
-    const system = await started(alone);
-    system.provide(['a'], 1, (subscription) => void subscription.respond('x'));
     const { client } = system.client('b', 'c');
-    const subscriptions = [1, 2, 3, 4, 5, 6].map((params) => client.subscribe(1, { params }, () => {}));
-    const states = () => [...new Set(subscriptions.map(({ state }) => state))];
+    client.consume(2, { group: 'g' }, () => {});
+    const events = record(client.subscribe(1));
     await system.wait(1000);
-    const { session } = client.connection;
-    assert.deepEqual(states(), ['live']);
-    system.cutOff('b');
-    await system.wait(9000);
-    assert.deepEqual([states(), session?.state], [['stale'], 'open']);
-    system.network.heal();
-    system.log.restore('b');
+    for (const node of NODES) system.cutOff(node);
     await system.wait(30_000);
-    assert.deepEqual(states(), ['live']);
+    assert.deepEqual(events, ['accepted', 'live', 'run 1']);
   });
 }
 

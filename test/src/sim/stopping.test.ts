@@ -226,7 +226,7 @@ for (const stopping of NODES) {
   });
 }
 
-test('clients without the feature leave are served at a stopping node, and move when it has stopped', async (t) => {
+test('without the feature leave, an idle worker leaves a stopping node, and a subscriber is served until it stops', async (t) => {
   withoutLeave(t);
   const { system, runJob, beginStop, assertFed } = await started('node');
   const [idle, reader] = [system.client('b', 'a').client, system.client('b', 'a').client];
@@ -234,7 +234,7 @@ test('clients without the feature leave are served at a stopping node, and move 
   const streams = read(reader);
   runJob(system.client('b').client);
   await beginStop('b');
-  assert.deepEqual([idle, reader].map(nodeOf), ['b', 'b']);
+  assert.deepEqual([idle, reader].map(nodeOf), ['a', 'b']);
   await assertFed(...streams);
   await system.wait(2 * LONG);
   assert.deepEqual([idle, reader].map(nodeOf), ['a', 'a']);
