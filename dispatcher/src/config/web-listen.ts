@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import type { Address } from '@trunkline/proto/internal';
+import { type Address, attempt } from '@trunkline/proto/internal';
 import { asDictionary, asList, type Dictionary } from '../options/json.js';
 import type { JsonDocument } from './document.js';
 import type { Path } from './problems.js';
@@ -78,13 +78,5 @@ function checkCertificate(document: JsonDocument, files: ReferencedFiles, at: Pa
   }
   if (clientCertificates !== undefined && attempt(() => new X509Certificate(clientCertificates)) === undefined) {
     report('clientCaFile', 'the file contains no PEM certificate');
-  }
-}
-
-function attempt<T>(make: () => T): T | undefined {
-  try {
-    return make();
-  } catch {
-    return undefined;
   }
 }

@@ -1,4 +1,5 @@
 // The form of a message in logs. Nothing here throws, because a malformed message is the one most likely to be logged.
+import { attempt } from '../attempt.js';
 import { typeName } from './header.js';
 import { markedJson } from './json.js';
 import type { DataMessage } from './message.js';
@@ -8,14 +9,6 @@ import { paramsKey } from './params.js';
 const OPTIONAL = ['snapshot', 'removed', 'final', 'deliveries', 'redelivered', 'publishedAt', 'settled'];
 /** The enumerable fields that describe the batch or the session. */
 const INTERNAL = ['batch', 'at', 'life', 'place', 'isRunning'];
-
-function attempt<Value>(read: () => Value): Value | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
 
 /** `JSON.stringify` would throw for a bigint. */
 const withoutBigints = (value: unknown): unknown =>

@@ -6,11 +6,12 @@ import type { RequestListener } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { jwtVerify } from 'jose';
 import type { Hooks } from '../../../dispatcher/dist/sources/process/hooks.js';
 import { temporaryFolder } from '../support/cli-daemon.js';
 import { repository } from '../support/command.js';
+import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { definitionOf, observe, startSources } from './harness.js';
 import { documentOf, SimulatedClients, sourceWith, TOKEN_URL } from './simulated-clients.js';
@@ -138,17 +139,41 @@ test('a signing key is checked, and is a secret', () => {
   assert.ok(secrets.includes(key.split('\n')[1]!));
 });
 
+const fixture = (name: string) => join(repository, 'test/fixtures/tls', name);
+
+async function serve(t: TestContext, name: string, listener: RequestListener): Promise<string> {
+  const [cert, key] = ['pem', 'key'].map((suffix) => readFileSync(fixture(`${name}.${suffix}`)));
+  const server = createServer({ cert, key }, listener);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+for (const [flag, certificate, isTrusted] of [
+  ['--use-system-ca', 'two', true],
+  ['--use-openssl-ca', 'two', true],
+  ['--use-bundled-ca', 'one', true],
+  ['--use-bundled-ca', 'two', false],
+] as const) {
+  const authority = certificate === 'one' ? 'tls.caFile' : "the system's store";
+  const title = `with ${flag}, a token endpoint on another port is ${isTrusted ? 'trusted' : 'not trusted'} by ${authority}`;
+  // Elsewhere, the system's store is not a file.
+  test(title, requires('linux'), async (t) => {
+    // The sources process inherits the variables.
+    t.mock.property(process, 'env', { ...process.env, NODE_OPTIONS: flag, SSL_CERT_FILE: fixture('two.pem') });
+    const http = await serve(t, 'one', ({ headers }, response) => response.end(JSON.stringify(headers.authorization)));
+    const url = await serve(t, certificate, (_, response) => response.end('{"access_token":"a"}'));
+    const api = { http, budget: '100/1s', proxy: false, tls: { caFile: fixture('one.pem') }, oauth: { ...oauth, url } };
+    const { client } = await startSources(t, { api }, [{ code: 1, source: { name: 'api', path: '/', every: '1h' } }]);
+    const { texts, reasons } = observe(client, 1);
+    await until(() => texts.length > 0 || reasons.some((each) => /SELF_SIGNED/.test(each)), 'the login has ended');
+    assert.deepEqual(texts, isTrusted ? ['"Bearer a"'] : []);
+  });
+}
+
 test('a private API can have a public token endpoint, and a changed key file takes effect', async (t) => {
-  const fixture = (name: string) => join(repository, 'test/fixtures/tls', name);
-  const serve = async (name: string, listener: RequestListener) => {
-    const [cert, key] = ['pem', 'key'].map((suffix) => readFileSync(fixture(`${name}.${suffix}`)));
-    const server = createServer({ cert, key }, listener);
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    t.after(() => server.close().closeAllConnections());
-    return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  };
-  const http = await serve('one', ({ headers }, response) => response.end(JSON.stringify(headers.authorization)));
-  const url = await serve('two', async (request, response) => {
+  const http = await serve(t, 'one', ({ headers }, response) => response.end(JSON.stringify(headers.authorization)));
+  const url = await serve(t, 'two', async (request, response) => {
     const [header] = new URLSearchParams((await request.toArray()).join('')).get('assertion')!.split('.');
     response.end(JSON.stringify({ access_token: JSON.parse(Buffer.from(header!, 'base64url').toString()).kid }));
   });

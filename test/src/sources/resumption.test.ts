@@ -46,6 +46,22 @@ test('a reconnection sends the event ID, and is a gap unless the server is decla
   }
 });
 
+test('an ID counts without an event, but not before its block is complete', async () => {
+  for (const [tail, id] of [
+    ['id: 7\n\n', '7'],
+    ['id: 7\n', '1'],
+    ['id\n\n', undefined],
+  ]) {
+    const { api, events } = await read({ resumes: true }, [eventsOf(1) + tail]);
+    assert.equal(api.requests[1]!.headers['last-event-id'], id, tail);
+    assert.equal(events.filter((event) => event.includes('{"id"')).length, 1);
+  }
+});
+
+test('an event that ends in a bare CR is delivered without a further byte', () => {
+  assert.equal(String(eventParser(1000, () => {}).push(Buffer.from('data: 1\r\r'))[0]?.data), '1');
+});
+
 test('a table sends its event ID only to a server that is declared to resume', async () => {
   for (const messages of [{ key: '/id' }, { key: '/id', removed: { '/gone': true } }]) {
     for (const resumes of [undefined, true]) {

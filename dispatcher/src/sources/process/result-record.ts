@@ -1,5 +1,6 @@
 import { hash, hkdfSync } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { attempt } from '@trunkline/proto/internal';
 import { MAX_RESULTS_DATA, NO_RESULTS, nextVersion, resultsIdOf, type SavedRecord } from '../records.js';
 import { decrypt, encrypt } from './cipher.js';
 
@@ -94,11 +95,8 @@ export class ResultRecord {
   get(request: string, secret: string): string | undefined {
     const name = nameOf(request);
     const entry = this.entries.get(name)?.bytes;
-    try {
-      return entry && inflateRawSync(decrypt(keyOf(secret), name, entry.subarray(HEADER_BYTES))).toString();
-    } catch {
-      return undefined;
-    }
+    if (entry === undefined) return undefined;
+    return attempt(() => inflateRawSync(decrypt(keyOf(secret), name, entry.subarray(HEADER_BYTES))).toString());
   }
 
   /**

@@ -4,7 +4,8 @@ import { SourceError } from '../source.js';
 
 /** One event or line. */
 export interface StreamMessage {
-  readonly data: Uint8Array;
+  /** Undefined for a block that only sets the ID. */
+  readonly data: Uint8Array | undefined;
   readonly event?: string | undefined;
   readonly id?: string | undefined;
 }
@@ -27,7 +28,12 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
   let hasUnknownField = false;
   const parser = createParser({
     maxBufferSize: maxBytes,
-    onEvent: ({ data, event, id }) => events.push({ data: Buffer.from(data), event, id }),
+    onId: (id) => events.push({ data: undefined, id }),
+    onEvent({ data, event, id }) {
+      // The parser has just reported the ID, which must not count before its event.
+      if (id !== undefined) events.pop();
+      events.push({ data: Buffer.from(data), event, id });
+    },
     onRetry,
     onError({ type, field }) {
       hasUnknownField ||= type === 'unknown-field' && field!.trim() !== 'data';
@@ -43,7 +49,7 @@ export function eventParser(maxBytes: number, onRetry: (ms: number) => void): Me
       // An empty event takes up whatever the parser still holds.
       hasUnknownField = false;
       parser.feed('data:\n\n');
-      if (hasUnknownField || events.some(({ data, event }) => data.length > 0 || event !== undefined))
+      if (hasUnknownField || events.some(({ data, event }) => data?.length || event !== undefined))
         throw new SourceError('the response ended inside an event');
       return [];
     },

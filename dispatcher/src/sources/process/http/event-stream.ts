@@ -238,14 +238,17 @@ export class EventStream implements FeedReader {
     for await (const message of this.messagesOf(connection.chunks)) {
       if (position.isShared && !client.permit.isValid) await feed.waitFor(this.awaitPermit(signal));
       const { data } = message;
-      const text = service.until === undefined && trace === undefined ? '' : textOf(data);
-      trace?.('received', text ?? '');
-      if (service.until !== undefined && text === service.until) return undefined;
-      if (id === '' && !this.hasEvents && data.length > 0) position.startsWithValues = clock.now() - openedAt < AT_ONCE;
-      const verdict = this.handle(data, message, connection);
-      // A server resumes after an ID, so the ID counts only once its event has been handled.
-      if (verdict !== undefined) return verdict;
-      this.hasEvents ||= data.length > 0;
+      if (data !== undefined) {
+        const text = service.until === undefined && trace === undefined ? '' : textOf(data);
+        trace?.('received', text ?? '');
+        if (service.until !== undefined && text === service.until) return undefined;
+        if (id === '' && !this.hasEvents && data.length > 0)
+          position.startsWithValues = clock.now() - openedAt < AT_ONCE;
+        const verdict = this.handle(data, message, connection);
+        // A server resumes after an ID, so the ID counts only once its event has been handled.
+        if (verdict !== undefined) return verdict;
+        this.hasEvents ||= data.length > 0;
+      }
       if (message.id !== undefined && this.sendsId) position.advance(message.id);
       const sending = feed.handled();
       if (sending !== undefined) await sending;

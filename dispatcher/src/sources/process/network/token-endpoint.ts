@@ -1,4 +1,4 @@
-import { getCACertificates, rootCertificates } from 'node:tls';
+import { createSecureContext } from 'node:tls';
 import { writeJson } from '@trunkline/proto/internal';
 import { asDictionary, type Dictionary } from '../../../options/json.js';
 import type { EndpointDefinition } from '../../kinds/endpoint.js';
@@ -41,9 +41,8 @@ export async function requestToken(
     body: postsJson(headers) ? writeJson({ ...json, ...form }) : new URLSearchParams(form).toString(),
   };
   const ms = Math.max(source.timeout, 'refresh_token' in form ? ROTATION_TIMEOUT : 0);
-  const tls = tlsFor(source, url);
-  const agents = new Agents({ ...source, ...(tls && { tls }) });
-  const transport = io?.transport ?? nodeTransport((address) => agents.optionsFor(address));
+  const agents = new Agents(source);
+  const transport = io?.transport ?? nodeTransport((to) => ({ ...agents.optionsFor(to), ...trustFor(source, to) }));
   try {
     return await withTimeout({ timers, ms, what: 'no response' }, async (signal) => {
       const { status, header, chunks, cookies } = await transport(request, signal);
@@ -59,7 +58,10 @@ export async function requestToken(
 }
 
 /** A private API can have a public token endpoint, so another host may also have a certificate of the usual authorities. */
-function tlsFor({ url, tls }: EndpointDefinition, address: string): EndpointDefinition['tls'] {
-  if (tls?.ca === undefined || new URL(url).host === new URL(address).host) return tls;
-  return { ...tls, ca: [tls.ca, ...rootCertificates, ...getCACertificates('extra')].join('\n') };
+function trustFor({ url, tls: { ca, ...identity } = {} }: EndpointDefinition, { host }: URL) {
+  if (ca === undefined || new URL(url).host === host) return undefined;
+  // The option `ca` would replace the usual authorities, which Node.js cannot list if they are those of OpenSSL.
+  const secureContext = createSecureContext(identity);
+  secureContext.context.addCACert(ca);
+  return { secureContext };
 }
