@@ -1,5 +1,6 @@
 // Builds the web console into static files that the dispatcher serves. The console loads the SDK from `trunkline.js`,
-// like any other page, and loads the chart library on demand. All URLs are relative, so the console works under any path.
+// like any other page. It loads nothing on demand, because a browser does not repeat an import that failed during a
+// restart. All URLs are relative, so the console works under any path.
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,6 +1,6 @@
 import { counted } from '@trunkline/dispatcher/internal/words';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type uPlot from 'uplot';
+import uPlot from 'uplot';
 import { moment, tick, type Unit, units } from './format.js';
 import { latest, type Recording, rangeOf, ranges } from './history.js';
 import { onResize } from './resize.js';
@@ -19,12 +19,10 @@ export interface ChartDefinition {
   ])[];
 }
 
-/** Resolves with the chart library when it is a chart's turn to draw. One chart per frame keeps frames short. */
-let turn: Promise<typeof uPlot> | undefined;
-function nextTurn(): Promise<typeof uPlot> {
-  turn = (turn ?? import('uplot').then((module) => module.default)).then(
-    (library) => new Promise((resolve) => requestAnimationFrame(() => resolve(library))),
-  );
+let turn: Promise<unknown> = Promise.resolve();
+/** Resolves when it is a chart's turn to draw. One chart per frame keeps frames short. */
+function nextTurn(): Promise<unknown> {
+  turn = turn.then(() => new Promise(requestAnimationFrame));
   return turn;
 }
 
@@ -128,12 +126,12 @@ function Chart(props: ChartProps) {
     const draw = async () => {
       if (isWaiting) return;
       isWaiting = true;
-      const Plot = await nextTurn();
+      await nextTurn();
       isWaiting = false;
       if (!element.isConnected) return;
       plot.current?.destroy();
       const inputs = { definition, events: () => current.current.events ?? [], onHover: setHovered };
-      plot.current = new Plot(optionsOf(element, inputs), data(), element);
+      plot.current = new uPlot(optionsOf(element, inputs), data(), element);
     };
     const redraw = () => void draw();
     // The observer also fires once at the start, which draws the chart for the first time.
