@@ -270,27 +270,16 @@ test('error rules see the events that "messages.event" leaves out', async (t) =>
   await until(() => reasons.includes('api: the source reported: expired'), 'the rule has matched');
 });
 
-test('JSON is read in the character set that its response declares, and otherwise as UTF-8', async (t) => {
-  const readable = [
-    ['application/json; charset=ISO-8859-1', Buffer.from('"21 °C"', 'latin1'), '21 °C'],
-    ['application/json;Charset="windows-1252"', Buffer.from('"21 \x80"', 'latin1'), '21 €'],
-    ['application/json; charset=utf-16', Buffer.from('\ufeff[9007199254740993]', 'utf16le'), [9007199254740993n]],
-    ['application/json; charset=binary', Buffer.from('"21 €"'), '21 €'],
-    ['json', Buffer.from('"21 €"'), '21 €'],
-  ] as const;
-  const responses = [...readable, ['application/json', Buffer.from('"21 °C"', 'latin1')] as const];
-  const api = await startApi(t, ({ url }, response) => {
-    const [type, body] = responses[Number(url!.slice(1))]!;
-    response.writeHead(200, { 'content-type': type }).end(body);
-  });
-  const { client } = await startSources(
-    t,
-    { api: { http: api.url, budget } },
-    responses.map((_, at) => ({ code: at + 1, source: { name: 'api', path: `/${at}`, once: true }, retry: false })),
+test('JSON in another character set than UTF-8 fails, and the reason names a module', async (t) => {
+  const api = await startApi(t, (_, response) =>
+    response
+      .writeHead(200, { 'content-type': 'application/json; charset=windows-1252' })
+      .end(Buffer.from('"21 \x80"', 'latin1')),
   );
-  for (const [at, [type, , value]] of readable.entries())
-    assert.deepEqual((await client.request(at + 1)).json(), value, type);
-  await assert.rejects(client.request(responses.length), /not JSON in UTF-8; set "module"/);
+  const { client } = await startSources(t, { api: { http: api.url, budget } }, [
+    { code: 1, source: { name: 'api', path: '/', once: true }, retry: false },
+  ]);
+  await assert.rejects(client.request(1), /not JSON in UTF-8; set "module"/);
 });
 
 test('a reload of a query parameter that is no credential polls again at once', async (t) => {

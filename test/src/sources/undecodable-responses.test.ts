@@ -14,7 +14,6 @@ function apiWith(source: object, answer: () => SimulatedAnswer, service = {}): S
   const api = new SimulatedApi({ budget: '100/1s', ...source }, { every: '10s', ...service });
   const hooks = new Hooks(api.source.client.context);
   const decode = hooks.decode.bind(hooks);
-  hooks.has = (name) => name === 'decode';
   hooks.decode = (bytes, info) => {
     const document = decode(bytes, info);
     if (document === undefined) throw new SourceError(FAILURE);

@@ -1,6 +1,6 @@
 import type { HttpServiceDefinition } from '../../kinds/http.js';
 import type { SourceRequest } from '../../module.js';
-import { type Document, parseBody, textOf } from '../document.js';
+import { type Document, parseDocument, textOf } from '../document.js';
 import type { Verdict } from '../error-rules.js';
 import { type Effect, effectAfter, verdictOf } from '../failures.js';
 import type { Hooks } from '../hooks.js';
@@ -226,11 +226,11 @@ export class HttpPass implements Pass {
   private decode({ url }: Address, response: Response, hooks: Hooks, isData = response.status < 300): Decoded {
     const { header, body } = response;
     if (body.length === 0 || this.isDeclaredEmpty(response)) return { document: null };
-    const contentType = header('content-type') ?? '';
-    if (!isData) return { document: parseBody(body, contentType) ?? null };
-    if (!hooks.has('decode')) return { document: parseBody(body, contentType) };
+    if (!isData) return { document: parseDocument(body) ?? null };
     try {
-      return { document: hooks.decode(body, { contentType, isBinary: true, url, header }) };
+      return {
+        document: hooks.decode(body, { contentType: header('content-type') ?? '', isBinary: true, url, header }),
+      };
     } catch (error) {
       if (!(error instanceof SourceError)) throw error;
       return { failure: error.message };
