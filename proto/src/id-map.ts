@@ -79,6 +79,8 @@ export class IdMap<T extends object> {
   }
 
   *values(): Generator<T> {
-    for (const { items } of this.blocks.values()) for (const item of items) if (item !== undefined) yield item;
+    // In a generator, `for…of` would allocate an object for each of a block's places, of which most may be empty.
+    for (const { items } of this.blocks.values())
+      for (let place = 0; place < items.length; place++) if (items[place] !== undefined) yield items[place]!;
   }
 }
