@@ -5,8 +5,12 @@ import { interleave } from '../lib/rounds.mjs';
 import queueSystem from '../queue-systems/trunkline.mjs';
 
 const CODE = 1;
-const WINDOW = { count: 3, warmMs: 4000, ms: 2000 };
-const QUICK_WINDOW = { count: 3, warmMs: 2000, ms: 500 };
+/**
+ * The warm-up has windows like the measurement. V8 shrinks the young generation of a process that idles through one long
+ * warm-up of the others, which then collects garbage more often.
+ */
+const WINDOW = { count: 3, warm: 2, ms: 2000 };
+const QUICK_WINDOW = { count: 3, warm: 4, ms: 500 };
 const service = {
   code: CODE,
   params: { properties: { topic: { type: 'string' } }, required: ['topic'] },
@@ -42,15 +46,15 @@ const scenario = {
   systems: ['trunkline'],
   quick: [],
   async run(bench) {
-    const { count, warmMs, ms } = bench.quick ? QUICK_WINDOW : WINDOW;
+    const { count, warm, ms } = bench.quick ? QUICK_WINDOW : WINDOW;
     const systems = [...bench.systems, { name: 'ws', title: 'plain ws client' }];
-    const results = await interleave({ ...bench, systems, rounds: bench.rounds * count }, open, {
-      async measure(setup, window) {
-        if (window === 0) await flow(setup, warmMs);
+    const windows = await interleave({ ...bench, systems, rounds: warm + bench.rounds * count }, open, {
+      async measure(setup) {
         const { value: delivered, seconds } = await cpuOf(setup.pids, () => flow(setup, ms));
         return { delivered, cpuUs: (seconds * 1e6) / delivered };
       },
     });
+    const results = Object.fromEntries(Object.entries(windows).map(([name, all]) => [name, all.slice(warm)]));
     const title = 'WebSocket source, CPU time per message';
     return [{ name: 'feed', title, unit: 'µs', value: 'cpuUs', better: 'less', results }];
   },

@@ -57,7 +57,7 @@ export class ErrorRules {
 
   /** Returns the verdict of the first rule that matches a message, or undefined if it is no error. */
   ofMessage({ value }: Document): Verdict | undefined {
-    const verdict = this.match(value, undefined, NO_HEADERS);
+    const verdict = this.rules.length === 0 ? undefined : this.match(value, undefined, NO_HEADERS);
     return verdict?.action === 'accept' ? undefined : verdict;
   }
 

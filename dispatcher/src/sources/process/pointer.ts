@@ -95,5 +95,5 @@ function compileCondition(pointer: Pointer, condition: unknown): Test {
 /** Returns a test for whether a value meets all the given conditions. */
 export function compileMatch(wanted: MessageMatch = {}): Test {
   const tests = Object.entries(wanted).map(([text, condition]) => compileCondition(new Pointer(text), condition));
-  return (root) => tests.every((test) => test(root));
+  return tests.length === 0 ? () => true : (root) => tests.every((test) => test(root));
 }

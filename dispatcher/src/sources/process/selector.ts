@@ -174,9 +174,9 @@ export class Selector {
     if (isRemoved) return { topic, key, body: undefined };
     const value = this.bodyOf(member, root);
     if (value === undefined) return { topic, problem: `an item has no value at ${this.selection.body}` };
-    const several = this.ambiguous.find((each) => each.isAmbiguous(member, root));
-    if (several !== undefined)
-      return { topic, problem: `${several.text} selects several values; move the * to "each"` };
+    for (const locator of this.ambiguous)
+      if (locator.isAmbiguous(member, root))
+        return { topic, problem: `${locator.text} selects several values; move the * to "each"` };
     const body = this.isWhole ? document.text : encodePart(value);
     return body === undefined ? { topic, problem: 'an item is nested too deeply' } : { topic, key, body };
   }
