@@ -207,6 +207,19 @@ test('a recording of providers must say which streams it records', () => {
   assert.doesNotThrow(check(posted));
 });
 
+test('the advice for recording a service without params leads to one stream', async () => {
+  const queue = { code: QUEUE, kind: 'queue', storage: 'memory' };
+  assert.throws(() => configure([{ code: 1, record: QUEUE }, queue]), /is \{\}, .* "params":\{"properties":\{\}\}/);
+  const system = await startQueueSystem({}, [
+    { code: 1, params: { properties: {} }, record: { queue: QUEUE, params: [{}] } },
+  ]);
+  let runs = 0;
+  system.provider().provide(1, () => void runs++);
+  const subscription = system.client().subscribe(1, {}, () => {});
+  await system.advance(1000);
+  assert.deepEqual([subscription.state, runs], ['live', 1]);
+});
+
 test('a push is delivered and confirmed after its commit, and a restart leaves no gap', async () => {
   const system = await startQueueSystem({}, [posted]);
   const events: string[] = [];
