@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { installOnDemand } from '../scripts/on-demand.mjs';
 import { amqpSystemNames, loadAmqpSystem } from './lib/amqp-system.mjs';
-import { BASE, compared, inTurns } from './lib/builds.mjs';
+import { BASE, compared, inTurns, joined } from './lib/builds.mjs';
 import { flushMs, machine, packageVersion, watchStealTime } from './lib/machine.mjs';
 import { readOptions, usage } from './lib/options.mjs';
 import { NotInstalledError, runCleanly } from './lib/processes.mjs';
@@ -114,8 +114,7 @@ function clientText(client) {
 }
 
 /** Creates the context that is passed to a scenario's `run`. */
-function benchFor(scenario, { options, systems, failures }) {
-  const { rounds } = options;
+function benchFor(scenario, { options, systems, failures }, rounds = options.rounds) {
   const quick = options.quick || options.against !== undefined;
   const names = quick && scenario.quick.length > 0 ? scenario.quick : scenario.systems;
   return {
@@ -140,13 +139,17 @@ function benchFor(scenario, { options, systems, failures }) {
 
 /** Returns a scenario's rows. A failure of the other build is recorded like that of a peer. */
 async function rowsOf(scenario, context) {
-  const { against } = context.options;
-  const run = () => scenario.run(benchFor(scenario, context));
-  if (against === undefined) return run();
-  const [own, other] = await inTurns(against, run);
-  if (own.status === 'rejected') throw own.reason;
-  if (other.status === 'rejected') context.failures.push(`${scenario.name}: ${BASE}: ${other.reason.message}`);
-  return compared(own.value, other.value ?? []);
+  const { against, rounds } = context.options;
+  if (against === undefined) return scenario.run(benchFor(scenario, context));
+  const half = async (count, isOtherFirst) => {
+    const [own, other] = await inTurns(against, () => scenario.run(benchFor(scenario, context, count)), isOtherFirst);
+    if (own.status === 'rejected') throw own.reason;
+    if (other.status === 'rejected') context.failures.push(`${scenario.name}: ${BASE}: ${other.reason.message}`);
+    return compared(own.value, other.value ?? []);
+  };
+  // The build that starts first idles during the other's warm-up, in which V8 may shrink its heaps. So each starts once.
+  const rows = await half(Math.ceil(rounds / 2), false);
+  return rounds === 1 ? rows : joined(rows, await half(Math.floor(rounds / 2), true));
 }
 
 async function main() {

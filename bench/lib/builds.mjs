@@ -19,9 +19,10 @@ export const turn = async () => running.getStore()?.pass();
 
 /**
  * Calls `run` for this checkout and for another. Only one of the calls proceeds at a time, while the processes of the
- * other stay idle, so a change in the machine's speed affects both builds alike. Returns both settled results.
+ * other stay idle, so a change in the machine's speed affects both builds alike. Returns both settled results,
+ * that of this checkout first.
  */
-export function inTurns(otherRoot, run) {
+export function inTurns(otherRoot, run, isOtherFirst) {
   let wake;
   let isAlone = false;
   const pass = () =>
@@ -40,8 +41,9 @@ export function inTurns(otherRoot, run) {
       wake();
     }
   };
-  const second = start(otherRoot, pass());
-  return Promise.allSettled([start(OWN), second]);
+  const second = start(isOtherFirst ? OWN : otherRoot, pass());
+  const first = start(isOtherFirst ? otherRoot : OWN);
+  return Promise.allSettled(isOtherFirst ? [second, first] : [first, second]);
 }
 
 /** Returns the rows of this checkout, with the other build's results in place of all baselines. */
@@ -49,5 +51,17 @@ export function compared(rows, otherRows) {
   return rows.map((row) => {
     const other = otherRows.find(({ name }) => name === row.name)?.results.trunkline ?? [];
     return { ...row, results: { trunkline: row.results.trunkline, [BASE]: other } };
+  });
+}
+
+/** Appends the rounds of a second comparison to those of the first. Each round keeps its partner. */
+export function joined(rows, laterRows) {
+  return rows.map((row) => {
+    const later = laterRows.find(({ name }) => name === row.name)?.results ?? {};
+    const roundsOf = (system) => [
+      ...row.results.trunkline.map((_, round) => row.results[system][round]),
+      ...(later[system] ?? []),
+    ];
+    return { ...row, results: { trunkline: roundsOf('trunkline'), [BASE]: roundsOf(BASE) } };
   });
 }
