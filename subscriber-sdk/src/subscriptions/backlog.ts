@@ -7,7 +7,7 @@ import {
   Timer,
   type TimerOwner,
 } from '@trunkline/proto/internal';
-import { ageOf, Message, release } from '../message.js';
+import { ageOf, Message, release, stamp } from '../message.js';
 
 /** A buffered message, or an event that keeps its order with the messages. */
 export type Item = Message | (() => void);
@@ -38,7 +38,7 @@ export class Backlog implements TimerOwner {
   /** Whether the application receives late messages that cannot be skipped. */
   isLate = false;
   /** The time at which the arriving responses were current. */
-  since = 0;
+  private since = 0;
   /** The last buffered event other than a gap. It speaks for the messages before it, so later ones do not replace them. */
   barrier: Item | undefined = undefined;
   /** Runs while responses that arrive late are collected, because newer ones are about to follow. */
@@ -70,6 +70,12 @@ export class Backlog implements TimerOwner {
     this.pauses = 0;
     this.gathering = new Timer(this);
     this.context.timers.start(this.gathering, GATHER_PAUSE);
+  }
+
+  /** Records the age of an arriving response, and returns whether it must wait because responses are being collected. */
+  receive(message: Message): boolean {
+    stamp(message, this.since);
+    return this.gathering !== undefined;
   }
 
   onTimer(timer: Timer): void {
