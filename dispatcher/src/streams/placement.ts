@@ -3,6 +3,9 @@ import type { Provider } from '../providers/provider.js';
 import type { StreamMember } from './delivery/member.js';
 import type { Stream } from './stream.js';
 
+/** Longest wait for a node behind a full link, in ms. By default, Prometheus gives up after 10 seconds. */
+export const MAX_NODE_TIMEOUT_MS = 8000;
+
 /** Decides which cluster node holds the upstream subscription of a request. Absent in a standalone dispatcher. */
 export interface Placement {
   /** Whether the other nodes may have evicted this one, and so confirm invalidations without it. */

@@ -150,3 +150,28 @@ test('a bound provider may invalidate only the services for which the dispatcher
   await system.advance(100);
   assert.deepEqual(seen, [1, 2]);
 });
+
+test('a node that has forgotten recent invalidations has a query run once more when it joins it', async () => {
+  const { system, database, insert, writer, done, wait } = await startDesk('in a cluster');
+  const open = async (node: string, team: number) => {
+    const table = system.client(node).client.table(TICKETS, { team });
+    await done(table.ready());
+    await wait(100);
+    return table;
+  };
+  const invalidateOthers = (count: number) =>
+    done(Promise.all(Array.from({ length: count }, (_, at) => writer.invalidate(TICKETS, { team: 100 + at }))));
+  /** Only node `a` has the provider, so it owns every query. */
+  const runsOfJoining = async (team: number, invalidations: number, pause: number) => {
+    insert(team);
+    await open('a', team);
+    await invalidateOthers(invalidations);
+    await wait(pause);
+    const before = database.runs.length;
+    assert.equal((await open('b', team)).size, 1);
+    return database.runs.slice(before).filter((each) => each === team).length;
+  };
+  assert.equal(await runsOfJoining(1, 1000, 0), 0);
+  assert.equal(await runsOfJoining(2, 2100, 0), 1);
+  assert.equal(await runsOfJoining(3, 2100, 10_100), 0);
+});

@@ -1,10 +1,9 @@
 import { Timer, TrunklineError } from '@trunkline/proto/internal';
+import { MAX_NODE_TIMEOUT_MS } from '../../streams/placement.js';
 import type { AdminContext, OperatedCluster } from '../context.js';
 
 /** Time that a cluster-wide query waits for each other node, in milliseconds. */
 export const NODE_TIMEOUT_MS = 3000;
-/** Longest wait for a node behind a full link, in milliseconds. By default, Prometheus gives up after 10 seconds. */
-const MAX_NODE_TIMEOUT_MS = 8000;
 
 /** Returns the names of the cluster members, sorted so that every node computes the same order. */
 export function memberNames(cluster: OperatedCluster): string[] {

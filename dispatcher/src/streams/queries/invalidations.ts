@@ -13,6 +13,7 @@ import { ParamsIndex } from '../../core/params-index.js';
 import { type ParamValues, selects, valuesOfKeys } from '../../core/params-pattern.js';
 import type { Upstream } from '../../providers/upstream.js';
 import { outdate } from '../answers/detaching.js';
+import { MAX_NODE_TIMEOUT_MS } from '../placement.js';
 import type { Registry } from '../registry.js';
 import { retainsState } from '../status/continuity.js';
 import { refetch } from '../status/source-health.js';
@@ -23,8 +24,8 @@ import { announceQueryToAll } from './readers.js';
 
 /** A stream that was requested before all remembered invalidations counts as outdated. */
 const MAX_RECENT = 1024;
-/** The nodes of a cluster apply a confirmed invalidation within this time of each other, in ms. */
-const MAX_SKEW = 10_000;
+/** The nodes apply an invalidation within this time of each other, in ms, because a slower one does not confirm it. */
+const MAX_SKEW = MAX_NODE_TIMEOUT_MS + 2000;
 
 interface Invalidation {
   readonly code: number;
