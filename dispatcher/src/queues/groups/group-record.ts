@@ -47,7 +47,7 @@ export interface GroupState {
   readonly hadConsumer?: boolean | undefined;
 }
 
-const NOTHING_LOST: LostMessages = Object.freeze({ count: 0, first: 0, last: 0 });
+const NOTHING_LOST: Readonly<LostMessages> = { count: 0, first: 0, last: 0 };
 
 /** Returns the state of a new group that starts reading after `position`. */
 export function newGroup(position: number, lost = NOTHING_LOST): GroupState {

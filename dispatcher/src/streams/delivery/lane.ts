@@ -51,13 +51,13 @@ const SPREAD = 0x9e3779b9;
 export const BROADCAST = 'broadcast';
 
 /** Shared options object for the common case: no filter and the `broadcast` return handler. */
-export const PLAIN: LaneOptions = Object.freeze({
+export const PLAIN: LaneOptions = {
   filter: undefined,
   returnHandler: BROADCAST,
   variant: '',
   group: '',
   rate: 0,
-});
+};
 
 /**
  * Returns a key for a subscription's filter and delivery options. Subscriptions to a stream with equal keys are served
