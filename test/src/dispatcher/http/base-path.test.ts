@@ -27,7 +27,7 @@ test('every part of the HTTP port works under a base path', async (t) => {
   for (const page of [`${base}/`, `${base}/console/`]) {
     const html = await (await fetch(page, { headers: { accept: 'text/html' } })).text();
     const links = [...html.matchAll(/(?:href|src)="([^"]+)"/g)].map(([, link]) => new URL(link!, page));
-    assert.equal(links.length, 4);
+    assert.equal(links.length, 5);
     for (const link of links) assert.equal((await fetch(link, { method: 'HEAD' })).status, 200, link.href);
   }
 });
