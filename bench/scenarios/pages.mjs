@@ -8,6 +8,11 @@ const UPDATE = { size: 100, everyMs: 1000 };
 const WARM_UPDATES = 3;
 /** The measurement lasts as long as one pause of a client's heartbeats, so that it includes their average cost. */
 const UPDATES = 22;
+/**
+ * Updates before the memory is read. V8 shrinks its young generation up to 25 s after the burst of connections, and
+ * returns those 12 MiB 8 s later, so an earlier reading would depend on the timing of one garbage collection.
+ */
+const SETTLE_UPDATES = 15;
 
 /** Measures the server's memory per client and its CPU time per delivered update. */
 async function measure(setup, count) {
@@ -15,6 +20,7 @@ async function measure(setup, count) {
   await setup.connect(count);
   await setup.deliver({ ...UPDATE, count: WARM_UPDATES });
   const cpuUs = ((await setup.deliver({ ...UPDATE, count: UPDATES })) * 1e6) / (UPDATES * count);
+  await setup.deliver({ ...UPDATE, count: SETTLE_UPDATES });
   return { kibibytes: (residentBytes(setup.pid) - before) / count / 1024, rate: 1e6 / cpuUs, cpuUs };
 }
 
