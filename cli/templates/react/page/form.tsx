@@ -6,6 +6,8 @@ type Command = Omit<UseCommandResult, 'run'>;
 
 /** Returns a sentence for the user, or an empty one if the command has no problem. */
 export function problemOf({ status, error, issues }: Command): string {
+  // This advice needs `idempotent: true` in the contract. Without it, a repeat runs nothing, so tell the user to check the
+  // list, and call `reset()` before they send the command again.
   if (status === 'unknown') return 'This may have been saved. Try again: it will not be saved twice.';
   if (status !== 'failed') return '';
   if (issues.length > 0) return issues.map((issue) => issue.message).join(' ');
