@@ -1,5 +1,6 @@
 import type { SimProcess } from '../../support/simulated-runtime.js';
 import type { Wire } from '../network.js';
+import type { TierProvider } from '../tier-provider.js';
 import { LEASE, TOPOLOGIES } from '../tiers.js';
 import { DRAIN, type Trouble } from './scenario.js';
 import type { CallSimulation } from './simulation.js';
@@ -31,6 +32,14 @@ export function makeTrouble(sim: CallSimulation, trouble: Trouble): void {
     });
   }
 
+  /** The streams of a node that loses its last provider have none until they have moved. */
+  function isLastOfNode(): boolean {
+    const nodesOf = ({ process }: TierProvider) =>
+      [...network.wires].filter(({ dialler }) => dialler === process).map(({ acceptor }) => acceptor);
+    const served = sim.providers.filter((each) => each !== provider && each.isServing).flatMap(nodesOf);
+    return served.length === 0 || nodesOf(provider).some((node) => !served.includes(node));
+  }
+
   const reset = (wire: Wire) => network.break(wire, 1);
 
   function partition({ dialler, acceptor }: Wire): void {
@@ -57,8 +66,7 @@ export function makeTrouble(sim: CallSimulation, trouble: Trouble): void {
     },
     'provider deployment'() {
       // An edge that finds no provider tries each node in turn, and one may start the call as the edge leaves it.
-      const isLast = sim.providers.every((each) => each === provider || !each.isServing);
-      if (isLast && tiers.topology === 'relay and cluster') interrupt();
+      if (tiers.topology === 'relay and cluster' && isLastOfNode()) interrupt();
       provider.restart(true, time);
       return provider.process.name;
     },
