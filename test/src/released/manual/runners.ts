@@ -65,9 +65,31 @@ const ACKNOWLEDGE_QUOTE = `await t.test('the configuration is valid', async (t) 
   write('trunkline.json', settings.replace('{', '{"acknowledge": [{"finding": "any-user", "service": "quote"}],'));
   `;
 
+/** Reports the demo's additional status lines as a case of their own, and applies the upgrade step to its listener. */
+const SKIP_ENDED = `await context.test('the demo prints no status after its last table', async (t) => {
+      const unchanged = runScript(t, [demo('main.mjs'), '--seconds', '1', '--config', file]);
+      await unchanged.exited;
+      assert.doesNotMatch(unchanged.out, /: is ended/);
+    });
+    const listeners = demo('subscribers.mjs');
+    writeFileSync(listeners, readFileSync(listeners, 'utf8').replace('report(\`is ', "if (state !== 'ended') $&"));
+    `;
+const TIMED_DEMO = "const running = runScript(context, [demo('main.mjs'), '--seconds', '2'";
+
+const NATS_PASSWORD = 'the-password-of-nats-in-this-test';
+
+/** Gives the NATS servers of the Compose file a password, and passes it to the nodes. */
+const SET_NATS_PASSWORD = `environment.NATS_PASSWORD = '${NATS_PASSWORD}';
+    for (const [path, text] of Object.entries(files))
+      files[path] = text
+        .replace(/^port: 4222$/m, '$&\\nauthorization { user: trunkline, password: $NATS_PASSWORD }')
+        .replaceAll(/(?<=nats:..)(?=\\w+:4222)/g, 'trunkline:\${NATS_PASSWORD}@');
+    `;
+
 /**
- * Edits of the release's test code, for the places where it relies on something internal that has changed since, or writes
- * a service of its own that needs an upgrade step. They must not change a program of the manual, or what a test expects of it.
+ * Edits of the release's test code, for the places where it relies on something internal that has changed since, or needs
+ * an upgrade step. They must not change what a test expects of a program of the manual, and may change the program only by
+ * a step that `accepted-differences.txt` lists for it.
  */
 export const ADAPTATIONS: readonly { readonly file: string; readonly from: string; readonly to: string }[] = [
   // These tests write a service of their own. The manual's services without a schema are in `accepted-differences.txt`.
@@ -82,6 +104,28 @@ export const ADAPTATIONS: readonly { readonly file: string; readonly from: strin
     'docs/contracts.test': "trunkline(t, ['dispatcher'], { cwd, env });",
     'browser/orders.test': "let dispatcher = trunkline(t, ['dispatcher'], { cwd, env });",
   }).map(([file, from]) => ({ file, from, to: ACKNOWLEDGE_QUOTE + from })),
+  // `accepted-differences.txt` lists these configurations as refused. With their upgrade steps, the programs must run.
+  {
+    file: 'browser/notifications',
+    from: 'settings.access.roles.backend.admin',
+    to: "settings.access.jwt.roles = ['backend', 'user'];\n  settings.access.roles.backend.admin",
+  },
+  { file: 'deploy/three-nodes', from: 'const start =', to: `${SET_NATS_PASSWORD}const start =` },
+  { file: 'deploy/three-nodes.long', from: 'nats://nats:', to: `nats://trunkline:${NATS_PASSWORD}@nats:` },
+  // The test's own provider of events avoids the initial gap by sending the first one as it accepts.
+  {
+    file: 'browser/event-source.test',
+    from: 'void site.upstream.push(subscription)',
+    to: '{ site.upstream.push(subscription); subscription.respond({ price: 1 }); }',
+  },
+  { file: 'browser/event-source.test', from: 'let price = 0', to: 'let price = 1' },
+  // The dispatcher's link to the console precedes the demo's own output.
+  ...['/^dispatcher at tcp/', '/^dispatcher at (\\S+)/'].map((from) => ({
+    file: 'examples/demo.test',
+    from,
+    to: `${from}m`,
+  })),
+  { file: 'examples/demo.test', from: TIMED_DEMO, to: SKIP_ENDED + TIMED_DEMO },
   // The template pins the zod that exported its contract file, and later versions write other patterns.
   {
     file: 'cli/template/react.test',

@@ -76,6 +76,8 @@ export function buildTree(tree: string, runners: readonly Runner[]): void {
   adapt(tree);
   copy(HARNESSES);
   git('restore', ...COPIED_BY_USERS);
+  // Restoring leaves the files that have been added since the release.
+  git('clean', '--force', '-d', '--', ...COPIED_BY_USERS);
   // Some runners ask git for the files of the checkout.
   git('add', '--all');
   addLibraries(tree, 'node_modules', runners.some((each) => each.usesContainers) ? 'copy' : 'link');
