@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Subscription as Served } from '@trunkline/publisher/core';
-import { ScriptedCluster, SETTLED } from './scripted-cluster.js';
+import { record, ScriptedCluster, SETTLED } from './scripted-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
 const SITES = [1, 2, 3, 4, 5, 6, 7, 8];
@@ -188,4 +188,22 @@ test('an owner that has lost only NATS does not go on recording beside its succe
   system.log.cut('b');
   await system.wait(20_000);
   assert.equal(provider.open().length, 0);
+});
+
+test('a value is stale at once if it moves because its last provider has left', async () => {
+  const system = await started({ code: 1, keep: 'last' });
+  const { publisher } = system.publisher('b');
+  publisher.provide(1, (request) => request.respond(1));
+  await system.wait(2000);
+  const { client } = system.client('a');
+  const values = SITES.map((site) => record(client.subscribe(1, { params: { site } })));
+  await system.wait(2000);
+  assert.deepEqual(new Set(values.map((events) => events.at(-1))), new Set(['1']));
+  // The lease of the owner overtakes its report of the outage.
+  for (const wire of system.network.wires) if (wire.dialler.name === 'a') wire.toDialler.spike = 200;
+  void publisher.close();
+  await system.wait(100);
+  const moved = values.filter((events) => events.includes('gap 0 history'));
+  assert.notEqual(moved.length, 0);
+  for (const events of moved) assert.match(events.join(), /stale/);
 });
