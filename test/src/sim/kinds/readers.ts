@@ -212,6 +212,7 @@ export class EventReader extends Reader {
   /** The newest event at the time of the last gap. */
   private toldUpTo = 0;
   private hasGap = false;
+  private isFromRing = false;
   private receivedAt = -Infinity;
 
   constructor(sim: KindSimulation, seat: Seat) {
@@ -251,13 +252,15 @@ export class EventReader extends Reader {
     const version = versionOf(message);
     this.trace(`gets event ${version}${message.snapshot ? ' from the ring' : ''}`);
     if (position !== undefined && version > position + 1) {
-      // The gap follows the last event of its hole. It precedes the whole snapshot of a ring, and overtakes the messages
-      // of a loop that pauses for more than 2 seconds.
-      if (this.toldUpTo < version - 1 || !(this.hasGap || message.snapshot || seat.pace === 'recorder'))
+      // The gap follows the last event of its hole. It precedes the whole snapshot of a ring, which can end with a hole,
+      // and overtakes the messages of a loop that pauses for more than 2 seconds.
+      const mayBeEarly = message.snapshot || this.isFromRing || seat.pace === 'recorder';
+      if (this.toldUpTo < version - 1 || !(this.hasGap || mayBeEarly))
         model.fail('gaps', `${seat.name} got event ${version} after ${position} without a gap`);
       model.count(`holes in events: ${seat.pace}`);
     }
     if (version <= (position ?? 0)) return;
     [this.position, this.hasGap, this.receivedAt] = [version, false, model.now()];
+    this.isFromRing = message.snapshot;
   }
 }
