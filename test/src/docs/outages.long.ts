@@ -97,8 +97,33 @@ for (const outage of OUTAGES) {
       ...apis.openai!(),
       check: (watch) => receives(watch('openai-answer', { prompt: 'Say "hello"' }), 'Hel', 'l'),
     });
-    return testEntries(t, { ...apis, ...feeds, ...formats, openai }, CATALOGUE, outage);
+    const vendors: Record<string, () => Vendor> = { ...apis, ...feeds, ...formats, openai };
+    // A POST that has reached its server is not sent again, as the next test shows.
+    if (outage === 'answers with an error') delete vendors.openai;
+    return testEntries(t, vendors, CATALOGUE, outage);
   });
+
+  if (outage === 'answers with an error')
+    test(
+      'the OpenAI entry does not repeat a request that has failed with status 500',
+      requires('catalogue-packages'),
+      (t) => {
+        let requests = 0;
+        const openai = (): Vendor => ({
+          http({ response }) {
+            requests++;
+            response.writeHead(500).end();
+          },
+          async check(watch) {
+            const answer = watch('openai-answer', { prompt: 'Say "hello"' });
+            await eventually(() => answer.end !== undefined, 'the call has ended');
+            assert.match(answer.end!, /^OUTCOME_UNKNOWN: openai: the source answered 500/);
+            assert.equal(requests, 1);
+          },
+        });
+        return testEntries(t, { openai });
+      },
+    );
 
   for (const [name, needs, params] of [
     ['psql', 'postgresql', { customer: 'ann' }],
