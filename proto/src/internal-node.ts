@@ -4,6 +4,7 @@
 export { createNodeTimers, NodeAlarm, systemClock, systemRandom, systemUptime } from './node.js';
 export { AcceptSlices, acceptSlices } from './transports/accept-slices.js';
 export { collectAll, collectYoung } from './transports/collect-young.js';
+export { withoutYoungGrowth } from './transports/heap-growth.js';
 export {
   curveKeyBytes,
   hasKey,

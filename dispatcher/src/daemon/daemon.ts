@@ -23,6 +23,7 @@ import { dispatcherVersion } from '../version.js';
 import { createLog, type DaemonLog } from './log.js';
 import { Parts } from './parts.js';
 import type { PinoLogger } from './pino-logger.js';
+import { trimAfterStartup } from './process-memory.js';
 import { createReloadDigest, OutdatedPreview } from './reload-digest.js';
 import { type Running, startParts } from './start-parts.js';
 
@@ -120,6 +121,7 @@ export class Daemon {
       await parts.close();
       throw error;
     }
+    trimAfterStartup();
     const queues = configuration.queues.length;
     const services = configuration.services.length + queues;
     log.info({ file, services, queues, pid: process.pid }, 'dispatcher started');

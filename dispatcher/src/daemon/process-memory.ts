@@ -17,6 +17,8 @@ const NATIVE_BYTES = 80 * MIB;
 const STORE_THREAD_BYTES = 16 * MIB;
 /** The limit below which the memory of V8's mid-tier compiler is worth more than a faster warm-up. */
 const SMALL_LIMIT = 320 * MIB;
+/** The heap size from which a startup has left enough free pages in the allocator to trim it. */
+const LARGE_STARTUP = 64 * MIB;
 
 /** Measures this process. Resident size is unsuitable, because the allocator keeps freed memory for reuse. */
 export function processMemory(): MemoryProbe {
@@ -34,6 +36,11 @@ export function processMemory(): MemoryProbe {
     collectGarbage: collectAll,
     trimAllocator,
   };
+}
+
+/** Returns the native memory that restoring a large store has used temporarily. */
+export function trimAfterStartup(): void {
+  if (getHeapStatistics().used_heap_size >= LARGE_STARTUP) trimAllocator();
 }
 
 /**

@@ -1,5 +1,6 @@
 import { type Lenient, MAX_DELAY, TrunklineError } from '@trunkline/proto/internal';
 import { collectGarbageEarly, type LogOutput } from '@trunkline/proto/internal/connect';
+import { withoutYoungGrowth } from '@trunkline/proto/internal/node';
 import { isOpen } from '../routing/plan/clients.js';
 import { Daemon, type DaemonOptions, logOf } from './daemon.js';
 import type { DaemonLog } from './log.js';
@@ -46,7 +47,9 @@ export async function runDaemon(options: Lenient<DaemonOptions>): Promise<void> 
   collectGarbageEarly();
   const { log, output } = logOf(options);
   logWarnings(log);
-  const starting = Daemon.start({ ...options, log, ...(output === undefined ? {} : { output }) });
+  const starting = withoutYoungGrowth(() =>
+    Daemon.start({ ...options, log, ...(output === undefined ? {} : { output }) }),
+  );
   let stoppedBy: NodeJS.Signals | undefined;
   const { promise: done, resolve: finish } = Promise.withResolvers<unknown>();
   // Ignore a startup failure here, because the `await` below reports it to the caller.

@@ -83,6 +83,19 @@ export function updateYoungGrowth(capacity: number): void {
 }
 
 /**
+ * Keeps the young generation at its size during work that mostly creates long-lived objects. V8 would enlarge it to its
+ * maximum, because so many objects survive.
+ */
+export async function withoutYoungGrowth<T>(work: () => Promise<T>): Promise<T> {
+  setFlag('semi-space-growth-factor', 1);
+  try {
+    return await work();
+  } finally {
+    setFlag('semi-space-growth-factor', 2);
+  }
+}
+
+/**
  * Lets a full collection also compact a few megabytes of partly empty pages. V8 does that by itself only after a time
  * without forced collections, so the heap of a process near its memory limit would keep growing.
  */

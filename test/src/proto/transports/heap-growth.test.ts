@@ -43,7 +43,7 @@ async function measure(body: string): Promise<number> {
     import { once } from 'node:events';
     import { Worker } from 'node:worker_threads';
     import { collectAll, collectGarbageEarly } from '${moduleUrl('collect-young')}';
-    import { updateYoungGrowth } from '${moduleUrl('heap-growth')}';
+    import { updateYoungGrowth, withoutYoungGrowth } from '${moduleUrl('heap-growth')}';
     function sizeOf(name) {
       return process.getBuiltinModule('v8').getHeapSpaceStatistics().find((each) => each.space_name === name).space_size;
     }
@@ -70,6 +70,14 @@ test('the young generation stays limited after a worker thread has started', asy
     const before = Math.max(initial, sizeOf('new_space'));
     const result = youngSizeUnderLoad() - before;`);
   assert.ok(growth < MIB, `it grew by ${growth} bytes`);
+});
+
+test('the young generation keeps its size during a startup, and grows afterwards', async () => {
+  const share = await measure(`
+    process.getBuiltinModule('v8').setFlagsFromString('--no-incremental-marking');
+    const during = await withoutYoungGrowth(async () => youngSizeUnderLoad());
+    const result = during / youngSizeUnderLoad();`);
+  assert.ok(share <= 0.5, `it had ${share} of its later size`);
 });
 
 test('forced collections release partly empty pages', async () => {
