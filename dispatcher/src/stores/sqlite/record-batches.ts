@@ -48,12 +48,15 @@ export class PackedRecords implements RecordSet {
         left.push(part);
         continue;
       }
-      const matching = offsets.filter((at) => hasPrefix(batch, at, wanted));
+      const matching: number[] = [];
+      const others: number[] = [];
+      for (const at of offsets) (hasPrefix(batch, at, wanted) ? matching : others).push(at);
       if (matching.length === 0) left.push(part);
       else if (matching.length === offsets.length) taken.push(part);
       else {
-        taken.push({ ...part, offsets: matching });
-        left.push({ ...part, offsets: offsets.filter((at) => !hasPrefix(batch, at, wanted)) });
+        // A copy has no spare capacity.
+        taken.push({ ...part, offsets: matching.slice() });
+        left.push({ ...part, offsets: others.slice() });
       }
     }
     this.parts = left;
