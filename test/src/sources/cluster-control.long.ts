@@ -15,15 +15,15 @@ import { PATIENCE } from './servers.js';
 
 const nats = requires('nats-server');
 
-const configurationOf = (url: string, runner: string, source: object, service: object = {}) => ({
-  sources: { api: { http: url, budget: '100/1s', headers: { 'x-runner': runner } } },
+const configurationOf = (url: string, runner: string, source: object, service: object = {}, account?: string) => ({
+  sources: { api: { http: url, budget: '100/1s', headers: { 'x-runner': runner }, account } },
   services: [{ code: 2, source: { name: 'api', path: '/', ...source }, ...service }],
 });
 
 /** Starts the nodes a and b, of which a is active. Each has a data directory. */
-async function startCluster(t: TestContext, url: string, source: object, service?: object) {
+async function startCluster(t: TestContext, url: string, source: object, service?: object, account?: string) {
   const more = (node: string) => ({
-    ...configurationOf(url, node, source, service),
+    ...configurationOf(url, node, source, service, account),
     dataDirectory: temporaryFolder(t),
   });
   const options = { nodes: ['a'], more: more('a') };
@@ -125,7 +125,8 @@ test('the successor of a stopped node resumes an event stream at its last event'
     open.push(response);
     response.writeHead(200, { 'content-type': 'text/event-stream' }).write(`id: ${open.length}\ndata: "first"\n\n`);
   });
-  await using cluster = await startCluster(t, api.url, { stream: 'sse' });
+  // The runners' headers differ, and an event ID belongs to an account.
+  await using cluster = await startCluster(t, api.url, { stream: 'sse' }, {}, 'main');
   const seen = observe(await connectClient(t, cluster.node('b').address), 2);
   await until(() => seen.texts.length > 0, 'the stream is open', PATIENCE);
   open[0]!.write('id: last\ndata: "last"\n\n');

@@ -189,7 +189,7 @@ test('an event stream of Nchan loses nothing when it is cut five times', require
   t.after(() => cutter.close());
   const http = `http://127.0.0.1:${(cutter.address() as AddressInfo).port}`;
   const { client } = await startSources(t, { api: { http, budget } }, [
-    { code: 1, source: { name: 'api', path: '/stream', stream: 'sse' } },
+    { code: 1, source: { name: 'api', path: '/stream', stream: 'sse', resumes: true } },
   ]);
   const seen = observe(client, 1);
   const published: string[] = [];
