@@ -56,17 +56,18 @@ export function findProgram(name, remedy = `run "apt-get install ${name}"`) {
   throw new NotInstalledError(`${name} is not installed; ${remedy}`);
 }
 
-const givenPorts = new Set();
+/** Above the tests' ports, and below those that the kernel could give to another program before a server binds one. */
+const PORTS = { first: 30_000, count: 2768 };
+let lastPort = Math.floor(Math.random() * PORTS.count);
 
 export async function freePort() {
+  const port = PORTS.first + (++lastPort % PORTS.count);
   const server = createServer();
-  await new Promise((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
-  const { port } = server.address();
+  const isFree = await new Promise((resolve) =>
+    server.once('error', () => resolve(false)).listen(port, '127.0.0.1', () => resolve(true)),
+  );
   await new Promise((resolve) => server.close(resolve));
-  // The kernel can offer a port again before its first recipient has bound it.
-  if (givenPorts.has(port)) return freePort();
-  givenPorts.add(port);
-  return port;
+  return isFree ? port : freePort();
 }
 
 /**
