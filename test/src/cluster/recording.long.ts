@@ -37,10 +37,12 @@ for (const [kind, home] of Object.entries(homes)) {
         await start(node);
       }
       // Streams move while node a is away, and their new owner leaves as soon as it is back.
+      // Without a standby, no post can be stored meanwhile.
+      const proceed = (count?: number) => (home.length > 1 ? posts.advance(count) : posts.untilRefused());
       await stop('a');
-      await posts.advance();
+      await proceed();
       await start('d');
-      await posts.advance(50);
+      await proceed(50);
       await start('a');
       await stop('d');
 

@@ -22,6 +22,7 @@ export const untilReady = (url: string): Promise<void> =>
 export class ContinuousPosts implements AsyncDisposable {
   private readonly accepted = USERS.map((): number[] => []);
   private readonly posters: Promise<void>[];
+  private refused = 0;
   private isOver = false;
 
   /** @param urls The HTTP addresses of the running nodes, which the test updates. */
@@ -36,6 +37,7 @@ export class ContinuousPosts implements AsyncDisposable {
       if (url === undefined) continue;
       const events = users.map((user) => eventFor(user, [user, round]));
       const reply = await postLines(`${url}/services/1/publish`, events).catch(() => undefined);
+      if (reply !== undefined && !reply.sequences?.some((sequence) => sequence !== null)) this.refused++;
       for (const [at, sequence] of reply?.sequences?.entries() ?? [])
         if (sequence !== null) this.accepted[users[at]!]!.push(round);
     }
@@ -45,6 +47,12 @@ export class ContinuousPosts implements AsyncDisposable {
   advance(count = 3): Promise<void> {
     const goals = this.accepted.map(({ length }) => length + count);
     return until(() => this.accepted.every(({ length }, user) => length >= goals[user]!), 'posts are accepted', LIMIT);
+  }
+
+  /** Waits until further posts have been answered without any accepted event. */
+  untilRefused(): Promise<void> {
+    const goal = this.refused + POSTERS;
+    return until(() => this.refused >= goal, 'posts are refused', LIMIT);
   }
 
   /** Stops posting, and checks that the queue has each accepted event once and in order. Returns their number. */
