@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Connection, payload, type SessionLimits, silentLog, Type } from '@trunkline/proto/internal';
 import { Provider, type Subscription as Request } from '@trunkline/publisher/core';
 import { Client, type SubscribeOptions } from '@trunkline/subscriber/core';
+import { StreamMember } from '../../../../dispatcher/dist/streams/delivery/member.js';
 import { pause, Reading, type Tick, Ticker } from '../../support/late-readers.js';
 import { MemoryCluster } from '../../support/memory-cluster.js';
 import { ADDRESS, configure, NODE_SCHEME, noHandlers } from '../../support/memory-dispatcher.js';
@@ -288,4 +289,19 @@ test('the outbox skips nothing for a caller, an edge of 1.5.0, or what may be a 
   assert.deepEqual(await stalledClientOf150([{}, { call: true }]), whole);
   assert.deepEqual(await stalledClientOf150([{}], true), whole);
   assert.deepEqual(await stalledClientOf150([{ removals: true }]), whole);
+});
+
+test("accepting a request for a value does not walk the session's identical requests", async (t) => {
+  const world = await single(VALUE);
+  const provider = new Provider();
+  provider.offerAt(world.provider);
+  provider.provide(CODE, ({ respond }) => void respond(1));
+  const client = new Client(world.connect());
+  await world.advance(1000);
+  const requests = t.mock.method(StreamMember.prototype, 'requests');
+  const subscriptions = Array.from({ length: 1000 }, () => client.subscribe(CODE, {}, () => {}));
+  await world.advance(1000);
+  assert.deepEqual(new Set(subscriptions.map(({ state }) => state)), new Set(['live']));
+  const walked = requests.mock.calls.reduce((sum, { result }) => sum + result!.length, 0);
+  assert.ok(walked < 10 * subscriptions.length, `${walked} requests were walked`);
 });
