@@ -5,8 +5,9 @@ import { checkOverload, PLACES, start } from './overload-places.js';
 import { type OverloadScenario, type Place, POLLED } from './overload-scenario.js';
 
 for (const [name, place] of Object.entries(PLACES)) {
-  // The topics of a feed are unsubscribed only after 30 seconds, and a low capacity gives too few answers in 10.
-  const seconds = name.startsWith('sendEvery') || place.capacity < 3 ? 60 : 10;
+  // The topics of a feed are unsubscribed only after 30 seconds, and it dials with random delays. A low capacity gives
+  // too few answers in 10 seconds.
+  const seconds = 'websocket' in (place.source ?? {}) || place.capacity < 3 ? 60 : 10;
   test(`${name}: an overload leaves useful work, and ends`, (t) => checkOverload(t, place, 1, seconds));
 }
 

@@ -46,7 +46,9 @@ test('a restarted consumer receives everything that was recorded while no client
   const wanted = (await queue()).last;
   await startMember(system, journal, 'g', 10);
   const got = () => journal.lines().filter((words) => words[2] === 'got');
-  await until(() => got().some((words) => Number(words[3]) >= wanted), 'the group has caught up');
+  // The message that the killed consumer was processing returns after its retry delay, so later ones overtake it.
+  const received = () => new Set(got().map((words) => Number(words[3])));
+  await until(() => received().isSupersetOf(new Set(counted(wanted))), 'the group has caught up');
   const book = new QueueLedger();
   journal.enter(book);
   assert.deepEqual(book.faults, []);
