@@ -38,6 +38,10 @@ test('the option causes a warning on a service that has only relays', () => {
   expectLines(warningsOf({ ...EVENTS, providers: [relay, 'tcp://127.0.0.1:7501'] }), []);
 });
 
+test('an edge can keep the order of its calls without a warning', () => {
+  expectLines(warningsOf({ code: 1, order: 'arrival', providers: [relay] }), []);
+});
+
 test('a ring with failoverAfter needs no declaration', () => {
   expectLines(warningsOf({ code: 1, keep: { ring: 5 } }, { failoverAfter: '1s' }), []);
 });
