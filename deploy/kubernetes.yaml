@@ -123,7 +123,7 @@ spec:
               app.kubernetes.io/name: trunkline
       containers:
         - name: trunkline
-          image: registry.example.com/trunkline:2.0.0-dev
+          image: registry.example.com/trunkline:2.0.0
           env:
             - name: POD_NAME
               valueFrom:

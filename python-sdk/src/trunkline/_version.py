@@ -4,7 +4,7 @@ import re
 
 from ._errors import TrunklineError
 
-VERSION = "2.0.0-dev"
+VERSION = "2.0.0"
 
 MAX_VERSION = 64
 
