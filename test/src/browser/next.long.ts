@@ -13,7 +13,7 @@ import { requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { nextFiles } from './react-site.js';
 
-const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1', 'zod@4.7.3'];
+const PACKAGES = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1', 'zod@4.7.4'];
 /** Next.js installs these itself if they are missing. */
 const TYPES = ['typescript@5.9.3', '@types/react@19.3.5', '@types/node@26.6.13'];
 /** Records what a page logs as an error or throws, which includes a failed hydration. */
