@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from types import SimpleNamespace
 
 import pytest
 from support import KEYED, PATIENCE, PLAIN, in_loop, until, wait_until
@@ -120,6 +121,40 @@ async def test_a_table_is_retried_when_its_handler_fails_after_a_restart_of_the_
         dispatcher.start()
         await table.ready()
         assert (table.status, table) == ("live", {"run": 3})
+
+
+@in_loop
+async def test_the_backoff_of_an_outage_does_not_delay_a_later_reload(address, n, monkeypatch):
+    delays = []
+
+    class Jitter:
+        """Records each backoff, and shortens it."""
+
+        def __rmul__(self, delay):
+            delays.append(delay)
+            return 0.001
+
+    monkeypatch.setattr("trunkline._table_state.random", SimpleNamespace(uniform=lambda *_: Jitter()))
+    monkeypatch.setattr("trunkline._table_state.STABLE_AFTER", float("inf"))
+    runs, fails = 0, asyncio.Queue()
+
+    async def rows():
+        nonlocal runs
+        runs += 1
+        if runs > 4:
+            yield Response(runs, key="run")
+            yield SnapshotEnd()
+            await fails.get()
+        raise TrunklineError("REFUSED", "down", retryable=True)
+
+    async with trunkline.connect(address) as client:
+        client.provide(KEYED + n)(rows)
+        async with client.table(KEYED + n) as table:
+            for run in (5, 6, 7):
+                await until(lambda run=run: table.status == "live" and table["run"] == run)
+                fails.put_nowait(None)
+            await until(lambda: len(delays) == 7)
+    assert delays == [0.2, 0.4, 0.8, 1.6, 0.2, 0.4, 0.8]
 
 
 @in_loop

@@ -154,7 +154,10 @@ class TableState:
         # Why the current subscription is not live.
         self._outage = ""
         self._subscribed_at = 0.0
+        self._was_live = False
         self._delay = FIRST_DELAY
+        # The delay after a subscription with which the table was live.
+        self._relapse_delay = FIRST_DELAY
         self._retry: asyncio.TimerHandle | None = None
         self._watchers: weakref.WeakSet[Watcher] = weakref.WeakSet()
         self._changed = asyncio.Event()
@@ -168,6 +171,7 @@ class TableState:
         self._stop_retry()
         self._stop_mark_wait()
         self._subscribed_at = monotonic()
+        self._was_live = False
         self._target = {}
         self._undecoded.clear()
         self._has_snapshot = self._has_gap = self._is_torn = False
@@ -334,7 +338,11 @@ class TableState:
     def _retry_later(self) -> None:
         if self._retry is None:
             if monotonic() - self._subscribed_at > STABLE_AFTER:
-                self._delay = FIRST_DELAY
+                self._delay = self._relapse_delay = FIRST_DELAY
+            # The attempts of an outage that has ended say nothing about the next failure.
+            if self._was_live:
+                self._delay = self._relapse_delay
+                self._relapse_delay = min(LONGEST_DELAY, self._delay * 2)
             self._retry = self.requests.owner.loop.call_later(self._delay * random.uniform(0.5, 1), self.subscribe)
             self._delay = min(LONGEST_DELAY, self._delay * 2)
 
@@ -359,6 +367,7 @@ class TableState:
             self.status = ("stale", UNCONFIRMED)
         else:
             self.status = ("stale", UNDECODED) if self._undecoded else ("live", "")
+            self._was_live = self._was_live or not self._undecoded
         self._changed.set()
 
     def empty(self) -> None:

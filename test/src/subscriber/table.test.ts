@@ -148,6 +148,39 @@ test('a table subscribes again after a retryable failure, and ends after any oth
   assert.deepEqual([table.status, table.error?.code, table.reason], ['ended', 'REFUSED', 'no more']);
 });
 
+test('the backoff of an outage does not delay a later reload, but that of repeated failures does', async () => {
+  const system = await MemorySystem.start([{ code: 1, keep: 'lastPerKey' }]);
+  const failure = { code: 'REFUSED', retryable: true } as const;
+  const requests: Request[] = [];
+  let isDown = false;
+  system.provider().provide(1, (request) => {
+    requests.push(request);
+    if (isDown) request.end(failure);
+    else request.respond(1, { key: 'a' });
+  });
+  const table = system.client().table(1);
+  await system.settle();
+  const fail = async () => {
+    requests.at(-1)!.end(failure);
+    await system.settle();
+  };
+  const timeUntilLive = async () => {
+    let ms = 0;
+    for (; table.status !== 'live'; ms += 100) await system.advance(100);
+    return ms;
+  };
+  isDown = true;
+  await fail();
+  await system.advance(60_000);
+  isDown = false;
+  await timeUntilLive();
+  await fail();
+  assert.ok((await timeUntilLive()) <= 1000);
+  for (let round = 0; round < 5; round++) await fail().then(timeUntilLive);
+  await fail();
+  assert.ok((await timeUntilLive()) >= 10_000);
+});
+
 test('a stream that completes leaves a final table, unless it had a gap', async () => {
   for (const hasGap of [false, true]) {
     const { system, client, requests } = await start();
