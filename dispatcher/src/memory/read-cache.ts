@@ -5,6 +5,8 @@ const MAX_TAIL_BYTES = 64 * 1024 * 1024;
  * largest service loses its oldest answers.
  */
 const MAX_ANSWER_BYTES = 1024 * 1024 * 1024;
+/** The part of the answers' capacity that evicted answers may use until their readers have finished. */
+const EVICTED_SHARE = 1 / 4;
 /** Maximum number of concurrent reads from the store. Their results use memory before the cache can count them. */
 const MAX_READS = 8;
 
@@ -35,6 +37,8 @@ export class ReadCache {
   /** The answers of each service that has any. */
   private readonly answers = new Map<object, Tier>();
   private answerBytes = 0;
+  /** Size of the evicted answers that are still being sent. */
+  private evictedBytes = 0;
   readonly readers = new Tier();
   private capacity = Number.POSITIVE_INFINITY;
   private reads = 0;
@@ -43,7 +47,7 @@ export class ReadCache {
   constructor(private readonly account: { add(bytes: number): void }) {}
 
   get bytes(): number {
-    return this.tails.bytes + this.answerBytes + this.readers.bytes;
+    return this.tails.bytes + this.answerBytes + this.evictedBytes + this.readers.bytes;
   }
 
   /** The number of bytes that all cached answers together may use. */
@@ -104,6 +108,19 @@ export class ReadCache {
     this.answers.set(answer.owner, tier);
     this.resize(tier, answer, bytes);
     if (tier.bytes === 0) this.answers.delete(answer.owner);
+  }
+
+  /** Counts an evicted answer for as long as it is being sent. Returns false if there is no room for it. */
+  holdEvicted(bytes: number): boolean {
+    if (this.evictedBytes + bytes > this.answerCapacity * EVICTED_SHARE) return false;
+    this.evictedBytes += bytes;
+    this.account.add(bytes);
+    return true;
+  }
+
+  releaseEvicted(bytes: number): void {
+    this.evictedBytes -= bytes;
+    this.account.add(-bytes);
   }
 
   /**

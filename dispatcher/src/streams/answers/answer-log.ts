@@ -10,7 +10,8 @@ const RUN_OVERHEAD = 250;
 /**
  * All responses of one run of a provider's handler, on a service with the option `cache`. Subscribers that join midway
  * read the log as their snapshot, and `AnswerCache` keeps it after the stream has completed. The responses are freed
- * when neither the stream, the cache nor a reader needs them, or when memory is short.
+ * when neither the stream, the cache nor a reader needs them. When memory is short, only readers that have started
+ * keep them, and only while the cache has room for that.
  */
 export class AnswerLog implements AnswerHolder, ResponseSource {
   /** Batches of consecutive responses. */
@@ -27,6 +28,9 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
   onEvicted: (() => void) | undefined = undefined;
   private bytes = 0;
   private users = 1;
+  private readers = 0;
+  /** The size that the cache counts for the readers after an eviction. */
+  private heldBytes = 0;
   private isOpen = true;
   private generation = 0;
 
@@ -43,6 +47,10 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
     public destination: object | undefined,
   ) {}
 
+  private get size(): number {
+    return ANSWER_OVERHEAD + this.keyLength + this.bytes + this.runs.length * RUN_OVERHEAD;
+  }
+
   /** Copies consecutive responses that have received their sequence numbers. */
   add(buffer: Uint8Array, start: number, end: number, count: number, maxBytes: number): void {
     const generation = readU32(buffer, start + OFFSET.generation);
@@ -52,7 +60,7 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
     this.count += count;
     if (!this.isWhole) return;
     this.bytes += end - start;
-    const size = ANSWER_OVERHEAD + this.keyLength + this.bytes + (this.runs.length + 1) * RUN_OVERHEAD;
+    const size = this.size + RUN_OVERHEAD;
     if (this.bytes > maxBytes || size > this.cache.answerCapacity) {
       this.lose();
       return;
@@ -85,6 +93,9 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
   }
 
   evict(): void {
+    if (this.readers > 0 && this.cache.holdEvicted(this.size)) this.heldBytes = this.size;
+    // The readers share this array.
+    else this.runs.length = 0;
     this.runs = [];
     this.isWhole = false;
     this.onEvicted?.();
@@ -108,7 +119,17 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
   }
 
   read(after: number): ResponseReader {
+    this.readers++;
+    this.retain();
     return new AnswerReader(this, after);
+  }
+
+  endRead(): void {
+    if (--this.readers === 0 && this.heldBytes > 0) {
+      this.cache.releaseEvicted(this.heldBytes);
+      this.heldBytes = 0;
+    }
+    this.release();
   }
 
   visit(after: number, each: (message: Uint8Array) => void): void {
@@ -124,6 +145,7 @@ export class AnswerLog implements AnswerHolder, ResponseSource {
 class AnswerReader implements ResponseReader {
   isOver = false;
   losses = 0;
+  private runs: readonly Uint8Array[];
   private readonly runCount: number;
   private index = 0;
   private at = 0;
@@ -133,8 +155,8 @@ class AnswerReader implements ResponseReader {
     private readonly log: AnswerLog,
     private readonly after: number,
   ) {
+    this.runs = log.runs;
     this.runCount = log.runs.length;
-    log.retain();
   }
 
   get rows(): number {
@@ -144,7 +166,7 @@ class AnswerReader implements ResponseReader {
   peek(wanted: (message: Uint8Array) => boolean): Uint8Array | undefined {
     for (let skipped = 0; this.index < this.runCount; skipped++) {
       if (skipped === MAX_SKIPPED) return undefined;
-      const run = this.log.runs[this.index];
+      const run = this.runs[this.index];
       if (run === undefined) {
         this.losses = 1;
         break;
@@ -158,7 +180,7 @@ class AnswerReader implements ResponseReader {
   }
 
   advance(): void {
-    const run = this.log.runs[this.index];
+    const run = this.runs[this.index];
     if (run === undefined) return;
     this.at += readU32(run, this.at);
     if (this.at < run.length) return;
@@ -169,7 +191,8 @@ class AnswerReader implements ResponseReader {
   hold(): void {}
 
   close(): void {
-    if (this.isOpen) this.log.release();
+    if (this.isOpen) this.log.endRead();
     this.isOpen = false;
+    this.runs = [];
   }
 }

@@ -174,6 +174,32 @@ test('cache hits wait for credit without using the outbox', async () => {
   assert.equal(peer.take('RESPONSE').length, 21 * 100);
 });
 
+for (const [outcome, limit, isWhole] of [
+  ['arrives whole', 16 * 1024 * 1024, true],
+  ['has a gap if it is too large for the memory limit', 2 * 1024 * 1024, false],
+] as const) {
+  test(`an answer that is evicted while it is being sent ${outcome}`, async () => {
+    const { made, peer: first, request } = await backlog({ cache: '1m', deadline: '1h' }, 1, 10);
+    const { memory } = made.dispatcher.core;
+    first.resume();
+    await made.advance(100);
+    memory.setLimit(limit);
+    const { peer } = await request({ receiveWindow: 65_536 });
+    peer.consuming = false;
+    for (const id of [2, 3]) peer.request(CODE, id, { params: Uint8Array.of(1, 0) });
+    await made.advance(100);
+    memory.cache.evict(Number.POSITIVE_INFINITY);
+    const held = memory.usage().accounts.cache;
+    peer.resume();
+    await made.advance(5000);
+    const types = peer.take().map(({ type }) => type);
+    assert.equal(types.includes('GAP'), !isWhole);
+    assert.equal(types.filter((type) => type === 'RESPONSE').length === 2 * 10, isWhole);
+    assert.equal(held > 10 * ROW.length, isWhole, 'the answer counts towards the limit until it has been sent');
+    assert.equal(memory.usage().accounts.cache, 0);
+  });
+}
+
 test('a line ID is not reused while its responses wait for credit', async () => {
   const { made, peer } = await backlog({}, 10, 1);
   const { lines } = made.dispatcher.core;
