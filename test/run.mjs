@@ -17,7 +17,7 @@ if (!existsSync(reporter)) {
 }
 const { installPrograms } = await import('./dist/runner/install.js');
 const { parseOptions, usage } = await import('./dist/runner/options.js');
-const { batchFiles } = await import('./dist/runner/batches.js');
+const { batchFiles, needsIdleMachine } = await import('./dist/runner/batches.js');
 const { selectChanged } = await import('./dist/runner/changed.js');
 const { selectFiles } = await import('./dist/runner/selection.js');
 const { hideExtraCertificates } = await import('./dist/support/registry.js');
@@ -73,6 +73,14 @@ function runInBatches(files, options) {
   }
 }
 
+/** The files that need an idle machine run last, one at a time and with a summary of their own. */
+function runLong(files, options) {
+  const [alone, together] = [files.filter(needsIdleMachine), files.filter((file) => !needsIdleMachine(file))];
+  const status = together.length > 0 ? runFiles(together, options) : 0;
+  if (status === KILLED || alone.length === 0) return status;
+  return runFiles(alone, { ...options, concurrency: 1 }) || status;
+}
+
 function filesForChanges() {
   const { files, report } = selectChanged(root);
   console.log(report);
@@ -99,7 +107,7 @@ async function main() {
   // Dispatchers without a data directory store their admin token here, instead of in the user's home directory.
   process.env.XDG_STATE_HOME = join(root, 'node_modules/.cache/test-state');
   process.env[REQUIRE_ALL_VARIABLE] = options.requireAll ? '1' : '';
-  return runInBatches(files, options);
+  return options.suite === 'long' ? runLong(files, options) : runInBatches(files, options);
 }
 
 try {

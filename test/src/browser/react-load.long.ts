@@ -1,3 +1,4 @@
+// Needs an idle machine, because the page must keep up with a stream.
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
 import { assertKeepsUp } from './react-load.js';

@@ -1,5 +1,6 @@
 // Every link of node a carries 400 kB/s: pushes from node b, a stream to node b, and the log of replicated queues.
 // The load is three times that for a while, and then 60% of it. All options have their defaults.
+// Needs an idle machine, because this process carries the links' traffic.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -20,6 +20,9 @@ const NEEDS_OWN_PROCESS = /memoryUsage|node:v8|^(before|after)(Each)?\(|^\/\/ Ne
 
 const sourceOf = (file: string) => readFileSync(file.replace(/(.*[/\\])dist([/\\].*)\.js$/, '$1src$2.ts'), 'utf8');
 
+/** Whether a long test runs a load in real time, which a busy machine could not carry. */
+export const needsIdleMachine = (file: string): boolean => /^\/\/ Needs an idle machine/m.test(sourceOf(file));
+
 interface Batch {
   readonly folder: string;
   readonly files: readonly string[];
@@ -66,13 +69,12 @@ function batchesByFolder(files: readonly string[], concurrency: number): Batch[]
   return [...separate, ...batches].sort((a, b) => a.rank - b.rank);
 }
 
-/** Returns the modules to run, one per process. For the short tests, they are written to `scratch`. */
+/** Writes the modules that run the short tests to `scratch`, one per process, and returns their paths. */
 export function batchFiles(
   files: readonly string[],
   { suite, concurrency }: Pick<RunOptions, 'suite' | 'concurrency'>,
   scratch: string,
 ): string[] {
-  if (suite === 'long') return [...files];
   writeFileSync(join(scratch, 'package.json'), '{"type":"module"}');
   const batches =
     suite === 'unit'

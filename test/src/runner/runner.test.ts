@@ -91,6 +91,20 @@ test('runs every file exactly once for any number of processes', async (t) => {
   }
 });
 
+test('runs a long test that needs an idle machine after the others, and fails if either run does', async (t) => {
+  const alone = (code: string) => `// Needs an idle machine\n${code.replace(/'(passes|fails)'/, "'alone'")}`;
+  for (const [first, second, expected] of [
+    [passing, passing, 0],
+    [failing, passing, 1],
+    [passing, failing, 1],
+  ] as const) {
+    const root = createRepository(t, { 'proto/a.long': alone(second), 'proto/b.long': first });
+    const { exit, output } = await runRunner(t, root, '--long');
+    assert.equal(exit, expected, output);
+    assert.match(output, /(passes|fails) .*ℹ tests 1\n.*alone .*ℹ tests 1\n/s);
+  }
+});
+
 test('selects files by suite and word, and ignores files without a source', (t) => {
   const root = createRepository(t, {
     'proto/memory.test': "import { encodeParams } from '@trunkline/proto';\nimport './pure.js';\n",
