@@ -77,17 +77,24 @@ async function runEvents(name: string, deployment: Deployment, selects: (event: 
   return broken.length === 0;
 }
 
-/** Runs one deployment per core at a time. More would starve a restarting dispatcher, whose streams then fall behind. */
+/**
+ * Gives each deployment a core, and a cluster two, which it needs in the overload of its thin link. Less would starve
+ * the dispatchers and their clients, whose streams then fall behind.
+ */
 async function runAll(): Promise<boolean> {
-  const remaining = Object.keys(DEPLOYMENTS).values();
   let hasPassed = true;
-  const runRemaining = async () => {
-    for (const name of remaining) {
-      const [code] = await once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit');
-      hasPassed &&= code === 0;
-    }
-  };
-  await Promise.all(Array.from({ length: availableParallelism() }, runRemaining));
+  for (const cores of [1, 2]) {
+    const remaining = Object.entries(DEPLOYMENTS)
+      .filter(([, { home }]) => (home ? 2 : 1) === cores)
+      .values();
+    const runRemaining = async () => {
+      for (const [name] of remaining) {
+        const [code] = await once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit');
+        hasPassed &&= code === 0;
+      }
+    };
+    await Promise.all(Array.from({ length: Math.max(1, Math.floor(availableParallelism() / cores)) }, runRemaining));
+  }
   return hasPassed;
 }
 
