@@ -51,6 +51,7 @@ export const exclusions: readonly { readonly reason: string; readonly tests: rea
       'dispatcher/protocol/credit: forwards application messages',
       // Only the owner of a stream caches its answer.
       'dispatcher/streams/whole-answers: cache hits wait for credit',
+      'dispatcher/streams/whole-answers: an answer that is evicted',
       // Each node numbers generations itself.
       'dispatcher/providers/generations:',
     ],
