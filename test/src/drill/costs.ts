@@ -16,16 +16,10 @@ function readProc(path: string): string {
   }
 }
 
-function withChildren(pid: string): string[] {
-  const children: string[] = readProc(`${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
-  return [pid, ...children.flatMap(withChildren)];
-}
-
-/** The processes share the pages of the executable, which a container and the limit count once. */
 function residentKiB(pid: string): number {
-  const statuses = withChildren(pid).map((each) => readProc(`${each}/status`));
-  const sizes = (field: string) => statuses.map((status) => Number(status.match(`${field}:\\s*(\\d+)`)?.[1] ?? 0));
-  return [...sizes('RssAnon'), ...sizes('RssShmem')].reduce((sum, size) => sum + size, Math.max(...sizes('RssFile')));
+  const own = Number(/VmRSS:\s*(\d+)/.exec(readProc(`${pid}/status`))?.[1] ?? 0);
+  const children: string[] = readProc(`${pid}/task/${pid}/children`).match(/\d+/g) ?? [];
+  return children.reduce((sum, child) => sum + residentKiB(child), own);
 }
 
 /** Records the memory and the sent packets of each dispatcher once a second, as the operating system reports them. */
