@@ -104,6 +104,14 @@ export class LateAnswers {
     this.sweepAt = Math.max(SWEEP_FROM, 2 * buffered.size);
   }
 
+  /** Forgets the oldest calls whose messages have been sent. Each keeps its stream and a network buffer in memory. */
+  releaseSent(): void {
+    for (const [request, { member }] of this.buffered) {
+      if (member.newestEntry !== undefined) return;
+      this.buffered.delete(request);
+    }
+  }
+
   /** The start of another dispatcher's call is not recorded, so it defaults to the current time. */
   private startOf(request: number): number {
     return Math.min(this.peer.calls!.get(request)!, this.peer.core.roughNow());
