@@ -124,15 +124,21 @@ class Position:
             return whole
         if gap.reason == "history":
             return self._missed_history(gap)
+        first = max(gap.first, self.sequence + 1)
+        if gap.reason == "source":
+            self._pass_gap(gap)
         if self._is_late:
             return whole if gap.last > self._floor(joined) else None
-        first = max(gap.first, self.sequence + 1)
         return Gap(min(gap.count, gap.last - first + 1), first, gap.last, gap.reason) if first <= gap.last else None
+
+    def _pass_gap(self, gap: payloads.Gap) -> None:
+        """Keeps a gap from being reported again after a reconnect. A snapshot may follow, and repeat `_ahead`."""
+        self.sequence = max(self.sequence, gap.last)
 
     def _missed_history(self, gap: payloads.Gap) -> Gap | None:
         first = max(gap.first, self._since + 1)
         received = sum(first <= each <= gap.last for each in self._ahead)
-        self.move_to(gap.last)
+        self._pass_gap(gap)
         if received > gap.last - first:
             return None
         if first == gap.first:

@@ -95,6 +95,8 @@ export class Handle {
   aborter: AbortController | undefined;
   /** Number of handler calls that have not finished. */
   running = 0;
+  /** Number of responses that gaps have reported as skipped. Infinite after such a gap without a count. */
+  skipped = 0;
   /** Number of sessions lost since the subscription was created. */
   losses = 0;
   lastStatus: StatusEvent | undefined;

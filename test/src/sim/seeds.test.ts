@@ -39,11 +39,20 @@ for (const [seed, what] of [
   [1835, 'a slow subscriber that is disconnected during a shutdown'],
   [1932, 'an answer that exceeds the outbox'],
   [2045, 'a response between two processes that a shutdown disconnects together'],
+  [2217, 'a late reader that skips values and is told'],
 ] as const) {
   test(`the checkers allow ${what} (seed ${seed})`, async () => {
     assert.equal((await simulate(seed)).failure, undefined);
   });
 }
+
+test("a reconnect does not repeat a source's gap (seed 2245)", async () => {
+  assert.equal((await simulate(2245)).failure, undefined);
+});
+
+test('a snapshot after a gap does not repeat a delayed response (seed 1141)', async () => {
+  assert.equal((await simulate(1141)).failure, undefined);
+});
 
 test('a shutdown counts a response that reaches a throttled subscriber after its BYE (seed 1470)', async () => {
   assert.equal((await simulate(1470)).failure, undefined);

@@ -173,6 +173,13 @@ export class Ends extends Checker {
   }
 }
 
+/** A late reader of a state may skip a response that a later one of its key replaces, if it is told (PROTOCOL.md §49). */
+function mayBeSkipped(handle: Handle, { keeps, entries }: StreamLedger, { sequence, key }: Entry): boolean {
+  const holdsState = keeps.some(({ keep }) => keep.mode === 'last' || keep.mode === 'lastPerKey');
+  const isReplaced = () => entries.slice(sequence).some((later) => later.key === key && handle.matches(later.body));
+  return handle.skipped > 0 && holdsState && isReplaced();
+}
+
 /** Checks that responses arrive in order, without duplicates, and that every missing response is reported in a GAP. */
 export class Sequences extends Checker {
   readonly name = 'sequences';
@@ -310,7 +317,8 @@ export class Sequences extends Checker {
     if (ledger === undefined) return;
     for (let missing = segment.cursor + 1; missing < sequence; missing++) {
       const entry = ledger.entries[missing - 1]!;
-      this.check(!handle.matches(entry.body), () => `${handle}: ${sequence} without ${missing} and no GAP`);
+      const isDue = handle.matches(entry.body) && !mayBeSkipped(handle, ledger, entry);
+      this.check(!isDue, () => `${handle}: ${sequence} without ${missing} and no GAP`);
     }
     segment.cursor = sequence;
   }
@@ -350,6 +358,11 @@ export class Sequences extends Checker {
         right,
         () => `${handle}: a GAP of ${gap.count}, ${possible.length} of ${gap.first}-${gap.last} are missing`,
       );
+    } else if (gap.reason === 'skipped') {
+      const { mode, overflow } = handle.options;
+      const maySkip = mode === 'latest' || (mode !== 'group' && overflow !== 'block' && overflow !== 'disconnect');
+      this.check(maySkip, () => `${handle}: skipped ${gap.count} responses`);
+      handle.skipped += gap.count || Number.POSITIVE_INFINITY;
     } else segment.historyGaps.push(gap);
   }
 
@@ -409,8 +422,10 @@ export class Sequences extends Checker {
       this.conflated(handle, segment, due, absent);
       return;
     }
-    const reported = absent.every(({ sequence }) => segment.wasReportedLost(sequence));
-    const right = absent.length === missed && reported;
+    const reported = absent.every(
+      (entry) => segment.wasReportedLost(entry.sequence) || mayBeSkipped(handle, ledger, entry),
+    );
+    const right = absent.length >= missed && absent.length <= missed + handle.skipped && reported;
     this.check(
       right,
       () => `${handle}: ${absent.length} of ${due.length} responses are missing, but GAPs reported ${missed}`,
