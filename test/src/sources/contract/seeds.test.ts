@@ -36,6 +36,15 @@ test('a bucket that lacks a token only by a rounding error does not cause a busy
   assert.equal((await simulateSource('sse-topics', 45)).failure, undefined);
 });
 
+test('a request that has waited for a token obeys a pause that has begun meanwhile', async () => {
+  assert.equal((await simulateSource('sse-ids', 98)).failure, undefined);
+  assert.equal((await simulateSource('table', 455)).failure, undefined);
+});
+
+test('a list with pages is not live with a row from before a reload and a takeover', async () => {
+  assert.equal((await simulateSource('pages', 213)).failure, undefined);
+});
+
 test('a seed of the contract replays identically, with and without a trace', async () => {
   const fixed = { routes: [true, true], hasOAuth: true, troubles: ['down', 'stop runner'] as const };
   const lines: string[] = [];

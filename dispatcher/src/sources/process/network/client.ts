@@ -231,9 +231,14 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
     return prepared;
   }
 
-  /** Like `prepare`, for a request that has been paid for. */
-  preparePaid(request: SourceRequest, hooks: Hooks, signal: AbortSignal): Promise<SourceRequest> {
-    return this.beforeSending(this.inTime('the request was not ready', () => this.prepare(request, hooks), signal));
+  /** Like `prepare`, for a request that has been paid for. If a pause begins meanwhile, it waits for another turn. */
+  async preparePaid(request: SourceRequest, hooks: Hooks, signal: AbortSignal): Promise<SourceRequest> {
+    const paidAt = this.context.clock.now();
+    const prepare = () => this.prepare(request, hooks);
+    const prepared = await this.beforeSending(this.inTime('the request was not ready', prepare, signal));
+    if (this.budget.pause === 0) return prepared;
+    this.refund(paidAt);
+    return this.queue.turn(signal).then(() => this.preparePaid(request, hooks, signal));
   }
 
   /** Runs a step between paying for a request and sending it. If the step fails, the request costs nothing. */
@@ -396,8 +401,9 @@ export class Client<Definition extends EndpointDefinition = EndpointDefinition> 
       Object.entries(init.headers ?? {}).map(([name, text]) => [name.toLowerCase(), text]),
     );
     let request: SourceRequest = { method: init.method ?? 'GET', url: url.href, headers, body: init.body };
-    await this.queue.turn(this.closing.signal);
-    if (url.origin === own.origin) request = await this.beforeSending(this.prepare(request, new Hooks(this.context)));
+    const { signal } = this.closing;
+    await this.queue.turn(signal);
+    if (url.origin === own.origin) request = await this.preparePaid(request, new Hooks(this.context), signal);
     const { status, header, body } = await this.exchange(request);
     this.judge(request, { status, header });
     return { status, header, text: () => textOf(body) ?? '', json: () => parseDocument(body)?.value };

@@ -75,7 +75,7 @@ export class Results {
         reader.version = version;
         const selected = this.selectAll(reader, result.pages, documents);
         if (service.saveResults && service.contractBody !== undefined) this.selections.set(reader, selected);
-        state.read(selected, problem);
+        state.read(selected, problem, result.origin.isRestored);
         if (state.fit === 'none' && reader.date === undefined) this.fallBack(poll, reader);
       }
       if (result !== undefined && reader.version === version && state.fit !== 'none') {
@@ -88,7 +88,7 @@ export class Results {
         const stale = isProvisional ? this.fetcher.statistics.reason('the source answered 202') : undefined;
         if (state.mismatch === undefined) void state.outlet.complete(undefined, stale);
         else state.outlet.rejectAnswer(state.mismatch);
-      } else state.outlet.setProblem(problem ?? state.mismatch);
+      } else state.outlet.setProblem(problem ?? state.mismatch ?? state.inherited);
     }
   }
 
@@ -132,7 +132,7 @@ export class Results {
     const selected = this.selectAll(reader, result.pages);
     if (selected.fit === 'none') return;
     reader.date = result.origin.date;
-    state.send(selected, poll.problem);
+    state.send(selected, poll.problem, result.origin.isRestored);
   }
 
   private selectAll(

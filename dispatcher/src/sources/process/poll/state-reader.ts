@@ -13,6 +13,8 @@ export class StateReader {
   private doubted = new Set<string>();
   /** Whether the only result so far has had several pages, so that it may lack rows which subscribers have. */
   private isUnconfirmed = false;
+  /** The reason why the stream is stale while it keeps another runner's rows, which may be of an earlier selection. */
+  inherited: string | undefined = undefined;
   private skipped = 0;
 
   constructor(
@@ -34,19 +36,22 @@ export class StateReader {
    * Sends the differences from the previous response, unless this one has no usable values.
    * @param problem The reason why the source is unavailable, if it is.
    */
-  read(selected: Selected, problem?: string): void {
+  read(selected: Selected, problem: string | undefined, isRestored: boolean): void {
     this.fit = selected.fit;
     this.mismatch = selected.fit === 'whole' ? undefined : this.statistics.failed(selected.mismatch);
-    if (selected.fit !== 'none') this.send(selected, problem);
+    if (selected.fit !== 'none') this.send(selected, problem, isRestored);
   }
 
   /** Sends values without changing `mismatch`, so that those of an older response are stale. */
-  send({ values, misfits, isPaged }: Values, problem?: string): void {
+  send({ values, misfits, isPaged }: Values, problem: string | undefined, isRestored: boolean): void {
     const { outlet } = this;
     // Rows from before a change of the selection belong to another list.
     this.isUnconfirmed =
       isPaged && this.previous === undefined && !(outlet.isOnce || outlet.isOutdated || values.has(''));
-    outlet.setState(this.withDoubted(values, isPaged), problem ?? this.mismatch, this.isUnconfirmed);
+    if (this.inherited !== undefined) outlet.load.begin();
+    const awaitsPass = this.isUnconfirmed && outlet.hasWorked && !outlet.hasDelivered && !isRestored;
+    this.inherited = awaitsPass ? this.statistics.reason('waiting for the second pass since the takeover') : undefined;
+    outlet.setState(this.withDoubted(values, isPaged), problem ?? this.mismatch ?? this.inherited, this.isUnconfirmed);
     this.reportSkipped(misfits);
   }
 
