@@ -27,6 +27,7 @@ export class PolledList extends Upstream {
   readonly options;
   private readonly order: (a: Row, b: Row) => number;
   private readonly hasEtags: boolean;
+  private readonly hasNext: boolean;
   private readonly passes: Pass[] = [];
   /** The number of passes before the last restart. */
   private earlier = 0;
@@ -38,9 +39,12 @@ export class PolledList extends Upstream {
     super(model);
     const { dice } = model.world;
     const source = { name: 'upstream', every: '2s', each: '/rows/*', ...SELECTION, ...PAGINGS[paging] };
-    this.options = { shared: API, source };
     this.order = dice.chance(0.5) ? (a, b) => b.version - a.version : (a, b) => (a.id < b.id ? -1 : 1);
     this.hasEtags = dice.chance(0.5);
+    // A list that may gain pages is requested without an ETag.
+    const isSinglePage = paging === 'list' && this.hasEtags && dice.chance(0.5);
+    this.options = { shared: API, source: { ...source, ...(isSinglePage && { next: 'none' }) } };
+    this.hasNext = 'next' in this.options.source;
   }
 
   ioOf(runner: SimProcess) {
@@ -70,7 +74,7 @@ export class PolledList extends Upstream {
     const text = textOf(rows, more);
     const half = rows.slice(0, Math.floor(rows.length / 2));
     // With `next`, the pages are declared to be ranges.
-    const isRangeFault = !('next' in PAGINGS[paging]) && half.length > 0;
+    const isRangeFault = !this.hasNext && half.length > 0;
     switch (this.drawFault(FAULTS.filter((fault) => fault !== 'status 206' || isRangeFault))) {
       case 'status 206': {
         const range = `items ${from}-${from + half.length - 1}/${all.length}`;
