@@ -39,7 +39,7 @@ for (const [seed, what] of [
   [1835, 'a slow subscriber that is disconnected during a shutdown'],
   [1932, 'an answer that exceeds the outbox'],
   [2045, 'a response between two processes that a shutdown disconnects together'],
-  [2217, 'a late reader that skips values and is told'],
+  [2217, 'a slow subscriber that skips values and receives a gap'],
 ] as const) {
   test(`the checkers allow ${what} (seed ${seed})`, async () => {
     assert.equal((await simulate(seed)).failure, undefined);

@@ -173,7 +173,7 @@ export class Ends extends Checker {
   }
 }
 
-/** A late reader of a state may skip a response that a later one of its key replaces, if it is told (PROTOCOL.md §49). */
+/** After a `skipped` gap, a response may be missing if a newer one has the same key (PROTOCOL.md §49). */
 function mayBeSkipped(handle: Handle, { keeps, entries }: StreamLedger, { sequence, key }: Entry): boolean {
   const holdsState = keeps.some(({ keep }) => keep.mode === 'last' || keep.mode === 'lastPerKey');
   const isReplaced = () => entries.slice(sequence).some((later) => later.key === key && handle.matches(later.body));

@@ -224,8 +224,9 @@ export class StreamSimulation {
     if (sources.state !== 'working') sources.setState('working');
     for (const { application } of this.users) application.delay = 0;
     for (const page of this.network.pages.keys()) this.network.pages.set(page, Infinity);
-    // What a slow link has already accepted still arrives at its former speed.
-    const arrivals = [...this.network.wires].map(({ toDialler }) => toDialler.lastAt - world.now);
+    // Batches that are in flight on a slow link still arrive at its former speed.
+    const links = [...this.network.wires].filter(({ dialler }) => this.network.pages.has(dialler));
+    const arrivals = links.map(({ toDialler }) => toDialler.lastAt - world.now);
     await this.recover(Math.max(TOKEN_LIFE, ...arrivals) + 1000);
     await this.finishLoads();
     if (scenario.sendHandler === 'all') await this.repeatTables();
