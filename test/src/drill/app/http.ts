@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createSecureContext } from 'node:tls';
+import { type ConnectionOptions, createSecureContext, type TLSSocket } from 'node:tls';
 import { createParser } from 'eventsource-parser';
 import type { App } from './app.js';
 import type { Reader } from './record.js';
@@ -19,6 +19,11 @@ const limitOf = (path: string) => (Number(/timeout=(\d+)s/.exec(path)?.[1] ?? 10
 
 /** Shared, because clients that give up need a new connection for every request. */
 const tls = { secureContext: createSecureContext() };
+/**
+ * The crowd opens about 80 connections per second. It resumes one session of TLS 1.2, which needs no key exchange,
+ * because the handshakes of TLS 1.3 would take more than half a core from the dispatchers.
+ */
+const crowdTls: ConnectionOptions = { secureContext: createSecureContext({ maxVersion: 'TLSv1.2' }) };
 
 const DOWN = 2;
 /** The health of each dispatcher, from 0 (ready and in the cluster) to `DOWN`. */
@@ -38,12 +43,16 @@ async function send(app: App, host: string, path: string, timeout: number, conte
     ...(key && { 'idempotency-key': key }),
   };
   const options = { host, headers, timeout, method };
+  const isCrowd = app.settings.role === 'crowd';
   const call = app.settings.balancer
-    ? secureRequest({ ...options, ...tls, port: PORTS.https, path: BASE_PATH + path })
+    ? secureRequest({ ...options, ...(isCrowd ? crowdTls : tls), port: PORTS.https, path: BASE_PATH + path })
     : request({ ...options, port: PORTS.http, path: app.settings.isCluster ? BASE_PATH + path : path });
   call.on('timeout', () => call.destroy(new Error('no answer'))).on('error', () => {});
   call.end(JSON.stringify(body));
-  return (await once(call, 'response'))[0] as IncomingMessage;
+  const response = (await once(call, 'response'))[0] as IncomingMessage;
+  // The agent forgets its own copy of the session whenever a client gives up.
+  if (isCrowd) crowdTls.session ??= (response.socket as TLSSocket).getSession();
+  return response;
 }
 
 async function checkHealth(app: App, host: string): Promise<never> {
