@@ -172,10 +172,8 @@ for (const outage of OUTAGES) {
   test(`the PHP function notify throws if the server ${outage}`, requires('php'), async (t) => {
     const { port } = await failingApi(t, outage, () => {});
     const code = read('examples/notifications/trunkline.php').replace(':7480', `:${port}`).replace('<?php', '');
-    const { stdout } = await run('php', [
-      '-r',
-      `${code} try { notify('inbox', ['user' => 'ada'], []); } catch (Exception $e) { echo $e->getMessage(); }`,
-    ]);
+    const call = `try { notify('inbox', ['user' => 'ada'], []); } catch (Exception $e) { echo $e->getMessage(); }`;
+    const { stdout } = await run('php', ['-r', `${code} ${call}`], { cwd: temporaryFolder(t) });
     assert.match(stdout, /the event was not accepted$/);
   });
 
