@@ -1,6 +1,6 @@
 import { test } from 'node:test';
 import { requires } from '../support/requirements.js';
-import { upgradeUnderLoad } from './upgraded-cluster.js';
+import { upgradeUnderLoad } from './one-stop-upgrade.js';
 import { buildRelease, current } from './versions.js';
 
 const needs = requires('git', 'git-history', 'nats-server');

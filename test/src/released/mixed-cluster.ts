@@ -1,4 +1,4 @@
-// A node `old` of the last release and a node `new` of the current build, which are configured as one cluster.
+// A node `old` of 1.5.0 and a node `new` of the current build, which are configured as one cluster.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';

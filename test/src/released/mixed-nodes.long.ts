@@ -1,4 +1,4 @@
-// A node of the last release is never a member beside a current one, also after races and outages.
+// A node of 1.5.0 is never a member beside a current one, also after races and outages.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FaultyProxy } from '../support/faulty-proxy.js';

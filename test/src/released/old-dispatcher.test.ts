@@ -1,4 +1,4 @@
-// Current SDKs, edges and runners refuse a dispatcher of the last release, and a current dispatcher refuses its runners.
+// Current SDKs, edges and runners refuse a dispatcher of 1.5.0, and a current dispatcher refuses its runners.
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';

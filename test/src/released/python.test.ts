@@ -6,7 +6,7 @@ import { repository } from '../support/command.js';
 import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { pushed } from '../support/pushed.js';
 import { QUICK_RETRY } from '../support/quick-retry.js';
-import { LAST_RELEASE, pythonTool, requires } from '../support/requirements.js';
+import { pythonTool, RELEASES, requires } from '../support/requirements.js';
 import { buildRelease } from './versions.js';
 
 const services = [
@@ -19,26 +19,28 @@ const services = [
   { code: 42, kind: 'queue' },
 ];
 
-test(
-  `the Python SDK of ${LAST_RELEASE} provides and uses every kind of service`,
-  requires('git', 'git-history', 'python-tools'),
-  async (t) => {
-    const { root } = await buildRelease(LAST_RELEASE);
-    const { address } = await InProcessDaemon.start(t, services, { dataDirectory: 'data', drain: '50ms' });
-    const program = join(repository, 'test/src/released/every-kind.py');
-    const env = { ...CLEAN, PYTHONPATH: join(root, 'python-sdk/src') };
-    assert.deepEqual((await succeed(t, [pythonTool('python'), program, address], { env })).trim().split('\n'), [
-      join(root, 'python-sdk/src/trunkline/__init__.py'),
-      "stream ['ACME 1', 'ACME 2']",
-      "table live {'apples': 3}",
-      'call 5',
-      'refused PARAMS_INVALID',
-      "command ['key a, run 1', 'key a, run 1', 'key b, run 2']",
-      'push for ada',
-      'published 1 1 2',
-      'dead letter bad, gone, 1',
-      "jobs ['bad', 'good']",
-      'blocking 9',
-    ]);
-  },
-);
+for (const release of RELEASES) {
+  test(
+    `the Python SDK of ${release} provides and uses every kind of service`,
+    requires('git', 'git-history', 'python-tools'),
+    async (t) => {
+      const { root } = await buildRelease(release);
+      const { address } = await InProcessDaemon.start(t, services, { dataDirectory: 'data', drain: '50ms' });
+      const program = join(repository, 'test/src/released/every-kind.py');
+      const env = { ...CLEAN, PYTHONPATH: join(root, 'python-sdk/src') };
+      assert.deepEqual((await succeed(t, [pythonTool('python'), program, address], { env })).trim().split('\n'), [
+        join(root, 'python-sdk/src/trunkline/__init__.py'),
+        "stream ['ACME 1', 'ACME 2']",
+        "table live {'apples': 3}",
+        'call 5',
+        'refused PARAMS_INVALID',
+        "command ['key a, run 1', 'key a, run 1', 'key b, run 2']",
+        'push for ada',
+        'published 1 1 2',
+        'dead letter bad, gone, 1',
+        "jobs ['bad', 'good']",
+        'blocking 9',
+      ]);
+    },
+  );
+}

@@ -1,4 +1,4 @@
-// The SDKs of the last release keep their streams and consumer groups while a dispatcher restarts or is upgraded.
+// The SDKs of each release keep their streams and consumer groups while a dispatcher restarts or is upgraded.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import type { Client, Consumer, QueueMessage, TrunklineError } from '@trunkline/
 import { pino } from 'pino';
 import { quiet } from '../support/in-process-daemon.js';
 import { QUICK_RETRY } from '../support/quick-retry.js';
-import { LAST_RELEASE, requires } from '../support/requirements.js';
+import { RELEASES, requires } from '../support/requirements.js';
 import { until } from '../support/wait.js';
 import { buildRelease, current, type Version } from './versions.js';
 
@@ -165,11 +165,13 @@ async function runScenario(t: TestContext, released: Version, before: Version): 
 
 const history = requires('git', 'git-history');
 
-test(`clients of ${LAST_RELEASE} survive a restart of the current dispatcher`, history, async (t) =>
-  runScenario(t, await buildRelease(LAST_RELEASE), current),
-);
+for (const release of RELEASES) {
+  test(`clients of ${release} survive a restart of the current dispatcher`, history, async (t) =>
+    runScenario(t, await buildRelease(release), current),
+  );
 
-test(`clients of ${LAST_RELEASE} survive the upgrade of their dispatcher, which keeps its data`, history, async (t) => {
-  const released = await buildRelease(LAST_RELEASE);
-  await runScenario(t, released, released);
-});
+  test(`clients of ${release} survive the upgrade of their dispatcher, which keeps its data`, history, async (t) => {
+    const released = await buildRelease(release);
+    await runScenario(t, released, released);
+  });
+}

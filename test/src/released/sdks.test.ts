@@ -1,4 +1,4 @@
-// Programs with the TypeScript SDKs of the last release, and its edge dispatcher, work with the current dispatcher.
+// Programs with the TypeScript SDKs of each release, and its edge dispatcher, work with the current dispatcher.
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -10,7 +10,7 @@ import { InProcessDaemon } from '../support/in-process-daemon.js';
 import { relayTo } from '../support/memory-relays.js';
 import { pushed } from '../support/pushed.js';
 import { QUICK_RETRY } from '../support/quick-retry.js';
-import { LAST_RELEASE, requires } from '../support/requirements.js';
+import { RELEASES, type Release, requires } from '../support/requirements.js';
 import { traceOf } from '../support/traces.js';
 import { until } from '../support/wait.js';
 import { access } from './access.js';
@@ -208,16 +208,24 @@ const direct: Cases = {
   },
 };
 
-function testCases(title: string, cases: Cases, versionsWith: (released: Version) => Versions): void {
+function testCases(release: Release, title: string, cases: Cases, versionsWith: (released: Version) => Versions): void {
   test(title, requires('git', 'git-history'), async (t) => {
-    const versions = versionsWith(await buildRelease(LAST_RELEASE));
+    const versions = versionsWith(await buildRelease(release));
     for (const [name, check] of Object.entries(cases))
       await t.test(name, async (t) => check(await deploy(t, versions)));
   });
 }
 
 const all = { ...relayable, ...direct };
-testCases(`a provider and a client of ${LAST_RELEASE}`, all, (old) => ({ provider: old, client: old }));
-testCases(`a provider of ${LAST_RELEASE} and a current client`, all, (old) => ({ provider: old, client: current }));
-testCases(`a current provider and a client of ${LAST_RELEASE}`, all, (old) => ({ provider: current, client: old }));
-testCases(`an edge of ${LAST_RELEASE}`, relayable, (old) => ({ provider: current, client: old, edge: old }));
+for (const release of RELEASES) {
+  testCases(release, `a provider and a client of ${release}`, all, (old) => ({ provider: old, client: old }));
+  testCases(release, `a provider of ${release} and a current client`, all, (old) => ({
+    provider: old,
+    client: current,
+  }));
+  testCases(release, `a current provider and a client of ${release}`, all, (old) => ({
+    provider: current,
+    client: old,
+  }));
+  testCases(release, `an edge of ${release}`, relayable, (old) => ({ provider: current, client: old, edge: old }));
+}

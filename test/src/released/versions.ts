@@ -1,4 +1,4 @@
-// Loads the current packages and those of the last release. A release is built from the git history, so no copy of its
+// Loads the current packages and those of a release. A release is built from the git history, so no copy of its
 // code is in the tree.
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -51,12 +51,15 @@ async function load(root: string): Promise<Version> {
 export const current = await load(repository);
 
 /** Links the installed third-party libraries, but not the current Trunkline packages, into a `node_modules` folder. */
-function linkLibraries(modules: string): void {
+function linkLibraries(release: Release, modules: string): void {
   const installed = join(repository, 'node_modules');
   mkdirSync(join(modules, '@trunkline'), { recursive: true });
   for (const name of readdirSync(installed)) {
     if (name.startsWith('.') || name === '@trunkline') continue;
-    symlinkSync(join(name === '@nats-io' ? RELEASED_LIBRARIES : installed, name), join(modules, name));
+    symlinkSync(
+      join(release === '1.5.0' && name === '@nats-io' ? RELEASED_LIBRARIES : installed, name),
+      join(modules, name),
+    );
   }
   for (const [folder, name] of Object.entries(PACKAGES))
     symlinkSync(join(modules, '..', folder), join(modules, '@trunkline', name));
@@ -79,7 +82,7 @@ async function build(release: Release): Promise<Version> {
   const archive = join(root, 'released.tar');
   await run('git', ['archive', '--output', archive, RELEASE_COMMITS[release], ':!test'], { cwd: repository });
   await run('tar', ['-xf', archive, '-C', root]);
-  linkLibraries(join(root, 'node_modules'));
+  linkLibraries(release, join(root, 'node_modules'));
   await compile(root);
   return load(root);
 }

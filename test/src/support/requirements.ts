@@ -23,7 +23,9 @@ export interface Requirement {
 /** The commits of the releases that tests build, because a clone can lack the tags. */
 export const RELEASE_COMMITS = { '1.5.0': 'ac33d953' } as const;
 export type Release = keyof typeof RELEASE_COMMITS;
-/** The release whose manual, SDKs, edge and data the tests in `released` use with the current build. */
+/** The releases whose SDKs, edge and data the tests in `released` use with the current build. */
+export const RELEASES = Object.keys(RELEASE_COMMITS) as Release[];
+/** The release whose manual those tests run. */
 export const LAST_RELEASE: Release = '1.5.0';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
@@ -222,7 +224,8 @@ export const requirements = {
     remedy: 'run the tests on Linux, as root or with unprivileged user namespaces enabled',
   },
   'git-history': {
-    isMet: () => succeeds('git', ['cat-file', '-e', `${RELEASE_COMMITS[LAST_RELEASE]}^{commit}`]),
+    isMet: () =>
+      Object.values(RELEASE_COMMITS).every((commit) => succeeds('git', ['cat-file', '-e', `${commit}^{commit}`])),
     remedy: 'use a full git clone, or run: git fetch --unshallow',
   },
   'npm-registry': {
