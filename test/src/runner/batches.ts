@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { RunOptions } from './options.js';
 import { folderOf } from './report.js';
+import { BATCH_NAME } from './turns.js';
 
 /** Small enough that the processes of a run finish at about the same time. */
 const FILES_PER_BATCH = 10;
@@ -20,7 +21,7 @@ const NEEDS_OWN_PROCESS = /memoryUsage|node:v8|^(before|after)(Each)?\(|^\/\/ Ne
 
 const sourceOf = (file: string) => readFileSync(file.replace(/(.*[/\\])dist([/\\].*)\.js$/, '$1src$2.ts'), 'utf8');
 
-/** Whether a long test runs a load in real time, which a busy machine could not carry. */
+/** Whether a test runs a load in real time, which a busy machine could not carry. */
 export const needsIdleMachine = (file: string): boolean => /^\/\/ Needs an idle machine/m.test(sourceOf(file));
 
 interface Batch {
@@ -28,14 +29,26 @@ interface Batch {
   readonly files: readonly string[];
   /** Batches with a lower rank start first. */
   readonly rank: number;
+  /** Whether the batch waits until all earlier ones have ended. */
+  readonly isAlone?: boolean;
 }
 
+const urlOf = (file: string) => JSON.stringify(pathToFileURL(file).href);
+
+/** Static imports would run before the wait. */
+const importAfter = (earlier: readonly string[], files: readonly string[]): string[] => [
+  `import { waitForBatches } from ${urlOf(join(import.meta.dirname, 'turns.js'))};`,
+  `await waitForBatches(${JSON.stringify(earlier)});`,
+  ...files.map((file) => `await import(${urlOf(file)});`),
+];
+
 /** Writes a module that imports the files. node:test starts modules in the order of their paths. */
-function writeBatch({ folder, files }: Batch, position: number, scratch: string): string {
+function writeBatch({ folder, files, isAlone }: Batch, earlier: readonly string[], scratch: string): string {
   // The report reads the folder from the path.
-  const path = join(scratch, String(position).padStart(3, '0'), 'dist', folder, 'batch.js');
+  const path = join(scratch, String(earlier.length).padStart(3, '0'), 'dist', folder, BATCH_NAME);
   mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, files.map((file) => `import ${JSON.stringify(pathToFileURL(file).href)};\n`).join(''));
+  const lines = isAlone ? importAfter(earlier, files) : files.map((file) => `import ${urlOf(file)};`);
+  writeFileSync(path, lines.join('\n'));
   return path;
 }
 
@@ -54,7 +67,8 @@ function batchesByFolder(files: readonly string[], concurrency: number): Batch[]
   for (const file of files) {
     const folder = folderOf(file) ?? '';
     const isSeparate = SEPARATE_FOLDERS.includes(folder) || NEEDS_OWN_PROCESS.test(sourceOf(file));
-    if (isSeparate) separate.push({ folder, files: [file], rank: 0 });
+    if (needsIdleMachine(file)) separate.push({ folder, files: [file], rank: 2, isAlone: true });
+    else if (isSeparate) separate.push({ folder, files: [file], rank: 0 });
     else shared.set(folder, [...(shared.get(folder) ?? []), file]);
   }
   // A run of few files still uses every process.
@@ -80,5 +94,7 @@ export function batchFiles(
     suite === 'unit'
       ? deal(files, concurrency).map((files) => ({ folder: '', files, rank: 0 }))
       : batchesByFolder(files, concurrency);
-  return batches.map((batch, position) => writeBatch(batch, position, scratch));
+  const paths: string[] = [];
+  for (const batch of batches) paths.push(writeBatch(batch, paths, scratch));
+  return paths;
 }

@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { spec, type TestEvent } from 'node:test/reporters';
 import { fileURLToPath } from 'node:url';
 import { RunReport } from './report.js';
+import { noteEnd } from './turns.js';
 
 const testFolder = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -16,6 +17,7 @@ async function* withReport(events: AsyncIterable<TestEvent>): AsyncGenerator<Tes
     // node:test represents a whole file as a test that is named after the file.
     if (type === 'test:complete' && resolve(data.name) === toPath(data.file)) {
       report.addFileTime(resolve(data.name), data.details.duration_ms);
+      noteEnd(resolve(data.name));
     } else if (type === 'test:pass' && typeof data.skip === 'string') {
       report.addSkip(toPath(data.file), data.skip);
     } else if (type === 'test:diagnostic' && data.file === undefined && /^tests \d+$/.test(data.message)) {

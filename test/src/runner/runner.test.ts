@@ -91,6 +91,27 @@ test('runs every file exactly once for any number of processes', async (t) => {
   }
 });
 
+test('runs a short test that needs an idle machine after the others, also after a crash, with one summary', async (t) => {
+  const marker = (name: string) => `new URL('../${name}', import.meta.url)`;
+  const slow = `import { writeFileSync } from 'node:fs';
+${passing}setTimeout(() => writeFileSync(${marker('slow')}, ''), 1000);`;
+  const alone = (name: string, after: string) => `// Needs an idle machine
+import { statSync, writeFileSync } from 'node:fs';
+${passing}statSync(${marker(after)});
+setTimeout(() => writeFileSync(${marker(name)}, ''), 500);`;
+  const root = createRepository(t, {
+    'cli/a.test': alone('first', 'slow'),
+    'cli/b.test': alone('second', 'first'),
+    'proto/slow.test': slow,
+    'sim/crash.test': "process.kill(process.pid, 'SIGKILL');",
+  });
+  for (const concurrency of ['5', '1']) {
+    const { exit, output } = await runRunner(t, root, '--all', '--concurrency', concurrency);
+    assert.equal(exit, 1, output);
+    assert.match(output, /ℹ tests 4\nℹ suites 0\nℹ pass 3\nℹ fail 1\n/);
+  }
+});
+
 test('runs a long test that needs an idle machine after the others, and fails if either run does', async (t) => {
   const alone = (code: string) => `// Needs an idle machine\n${code.replace(/'(passes|fails)'/, "'alone'")}`;
   for (const [first, second, expected] of [
