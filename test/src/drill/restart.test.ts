@@ -1,4 +1,4 @@
-// Needs an idle machine, because the commands that pile up during a slow restart would exceed their `maxWait`.
+// Needs an idle machine, because the drill's load runs in real time.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
