@@ -78,23 +78,19 @@ async function runEvents(name: string, deployment: Deployment, selects: (event: 
 }
 
 /**
- * Gives each deployment a core, and a cluster two, which it needs in the overload of its thin link. Less would starve
- * the dispatchers and their clients, whose streams then fall behind.
+ * Gives each deployment two cores, which it needs for the month's traffic, the backlog of a restart and the overload of
+ * a thin link. Less would starve the dispatchers and their clients, whose streams then fall behind.
  */
 async function runAll(): Promise<boolean> {
   let hasPassed = true;
-  for (const cores of [1, 2]) {
-    const remaining = Object.entries(DEPLOYMENTS)
-      .filter(([, { home }]) => (home ? 2 : 1) === cores)
-      .values();
-    const runRemaining = async () => {
-      for (const [name] of remaining) {
-        const [code] = await once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit');
-        hasPassed &&= code === 0;
-      }
-    };
-    await Promise.all(Array.from({ length: Math.max(1, Math.floor(availableParallelism() / cores)) }, runRemaining));
-  }
+  const remaining = Object.keys(DEPLOYMENTS).values();
+  const runRemaining = async () => {
+    for (const name of remaining) {
+      const [code] = await once(fork(import.meta.filename, [...process.argv.slice(2), '--deployment', name]), 'exit');
+      hasPassed &&= code === 0;
+    }
+  };
+  await Promise.all(Array.from({ length: Math.max(1, Math.floor(availableParallelism() / 2)) }, runRemaining));
   return hasPassed;
 }
 

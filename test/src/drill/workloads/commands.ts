@@ -9,11 +9,6 @@ import { newId, record, repeat } from '../app/record.js';
 const CODE = 1090;
 /** On a busy machine, a restart can outlast the default timeout. */
 const timeoutMs = 60_000;
-/**
- * What the handler can run, as commands.md asks. The commands that pile up during a restart arrive together, and the
- * default window of 64 requests, which the piled-up calls share, cannot start them all within `maxWait`.
- */
-const concurrency = 500;
 /** The HTTP failures that guarantee that the command has not started. */
 const NOT_STARTED = /^\S+ (Error: connect |(429|503|504) |.*"retryable": ?true)/;
 
@@ -61,7 +56,7 @@ function sendWithHttp(app: App): void {
 /** Commands of up to 2 seconds over TCP, WebSocket and HTTP. */
 export const commands: Workload = {
   area: 'streams',
-  services: () => [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s', concurrency }],
+  services: () => [{ code: CODE, name: 'orders', serves: 'commands', deadline: '15s' }],
 
   async provider(shared, app) {
     // Commands are not forwarded, and the shared provider knows neither the spare node nor a second central dispatcher.
