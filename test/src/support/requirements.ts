@@ -21,12 +21,12 @@ export interface Requirement {
 }
 
 /** The commits of the releases that tests build, because a clone can lack the tags. */
-export const RELEASE_COMMITS = { '1.5.0': 'ac33d953' } as const;
+export const RELEASE_COMMITS = { '1.5.0': 'ac33d953', '2.0.0': 'ff967cd3' } as const;
 export type Release = keyof typeof RELEASE_COMMITS;
 /** The releases whose SDKs, edge and data the tests in `released` use with the current build. */
 export const RELEASES = Object.keys(RELEASE_COMMITS) as Release[];
-/** The release whose manual those tests run. */
-export const LAST_RELEASE: Release = '1.5.0';
+/** The release whose manual those tests run, and whose cluster they upgrade one node at a time. */
+export const LAST_RELEASE: Release = '2.0.0';
 /** Search path for servers. Debian installs them in `/usr/sbin`, which is not on the PATH of ordinary users. */
 export const SERVER_PATH = `${process.env.PATH}${delimiter}/usr/sbin`;
 const POSTGRES_VERSIONS = '/usr/lib/postgresql';
